@@ -17,9 +17,10 @@ type Urgency uint8
 
 // Each urgency includes those before it.
 const (
-	// MoveSessions takes the connection from a session that can be restored on another.
-	MoveSessions Urgency = iota
+	// ListKeepers costs them nothing.
+	ListKeepers Urgency = iota
 	// MuteReceivers lets a client that only receives notifications or WAL keep its connection. It ends that session at its next request.
+	// It takes the connection from a session that can be restored on another.
 	MuteReceivers
 	// EndSessions ends each other session between two transactions. It spares WAL streams, because commits may be waiting for them.
 	EndSessions
@@ -50,10 +51,10 @@ func (f *Frontend) treatment(urgency Urgency) treatment {
 	// Unlike isIdle, this stays true while a notification is arriving. So only the client's own bytes could end its muting.
 	runsNothing := f.phase == phase.Active && f.lease.Server.Idle() && f.scanner.AtBoundary()
 	switch {
+	case urgency == ListKeepers:
+		return awaitSession
 	case f.canBeRestored():
 		return moveSession
-	case urgency == MoveSessions:
-		return awaitSession
 	case f.Route.Pool.Physical(), f.lease.Server.OnlyStreams():
 		return muteSession
 	case !runsNothing, f.loss.resolves():
@@ -66,7 +67,7 @@ func (f *Frontend) treatment(urgency Urgency) treatment {
 	return awaitSession
 }
 
-// canBeRestored reports whether the session would not notice the loss of its connection now.
+// canBeRestored reports whether the session would lose only the values of currval() and lastval() with its connection now.
 func (f *Frontend) canBeRestored() bool {
 	if !f.canMoveNow() || f.loss != nil || f.lease.AwaitsBindOfLongUnnamed() {
 		return false
@@ -94,7 +95,7 @@ func (s *Sessions) vacate(m *Vacate) (keepers []Keeper) {
 		}
 		treatment := f.treatment(m.Urgency)
 		switch {
-		case treatment == moveSession:
+		case treatment == moveSession && !f.lease.sequence.HasFreshValue():
 			f.dropConnection()
 		case treatment == endSession:
 			f.ending = pgerr.PlannedWork()
@@ -131,6 +132,8 @@ func (f *Frontend) vacatesBefore(p []byte, urgency Urgency) bool {
 	}
 	switch treatment := f.treatment(urgency); {
 	case treatment == awaitSession, isHarmless:
+		return false
+	case treatment == moveSession && f.lease.sequence.NeedsFreshValue(p): // The pause still waits for this connection.
 		return false
 	case treatment == moveSession:
 		f.Conn.Stash(p)

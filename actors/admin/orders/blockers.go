@@ -92,7 +92,7 @@ func (x *Command) vacateHost(order string, ref ask.ShardRef, host string, isForc
 	return len(used) - muted, pinned, err
 }
 
-// vacateDatabase is vacate for a PAUSE. Unless that is forced it ends no session, as in PgBouncer.
+// vacateDatabase is vacate for a PAUSE. Unless that is forced it leaves all sessions alone, as in PgBouncer.
 func (x *Command) vacateDatabase(p *pause, isForced bool) (muted int, pinned string, err error) {
 	ctx, cancel := x.limited()
 	defer cancel()
@@ -101,7 +101,7 @@ func (x *Command) vacateDatabase(p *pause, isForced bool) (muted int, pinned str
 		return 0, "", err
 	}
 	used := inUse(rows, func(r *lane.Row, _ *lane.BackendRow) bool { return p.database == "" || p.database == r.Pool.Database })
-	m := frontend.Vacate{Subject: "PAUSE " + p.database, Urgency: frontend.MoveSessions, IsInForce: p.isInForce}
+	m := frontend.Vacate{Subject: "PAUSE " + p.database, Urgency: frontend.ListKeepers, IsInForce: p.isInForce}
 	if isForced {
 		m.Subject = "forced " + m.Subject
 		m.Urgency = frontend.EndSessions

@@ -27,6 +27,8 @@ type Hold struct {
 	state holdState
 	// since is when the state became holding.
 	since mono.Time
+	// freshUntil is when a dropped hold would have ended, or 0.
+	freshUntil mono.Time
 	// singleRequest is set for a lease on a connection where other clients' values were left in place. The client's second request
 	// waits for the answer to the first, and so gets a lease of its own.
 	singleRequest bool
@@ -59,7 +61,24 @@ func (h *Hold) IsWanted() bool { return h != nil && h.state != noHold }
 func (h *Hold) BlocksClient(bool) bool { return h.singleRequest && h.Server.Running() }
 
 // Drop is for a client that keeps its connection anyway.
-func (h *Hold) Drop() { *h = Hold{Lease: h.Lease, waste: h.waste} }
+func (h *Hold) Drop() {
+	if h.state == holdWanted {
+		h.freshUntil = h.Now().Add(h.Route.LastvalWait)
+	}
+	*h = Hold{Lease: h.Lease, waste: h.waste, freshUntil: h.freshUntil}
+}
+
+// HasFreshValue reports whether such a client has called nextval() within lastval_wait, and has not read the value yet. h may be nil.
+func (h *Hold) HasFreshValue() bool { return h != nil && h.freshUntil != 0 && h.Now() < h.freshUntil }
+
+// NeedsFreshValue reports whether the request that p begins with asks for that value, or may prepare to. h may be nil.
+func (h *Hold) NeedsFreshValue(p []byte) bool {
+	if !h.HasFreshValue() {
+		return false
+	}
+	next := h.ReadRequest(p)
+	return next.RunsNothing() || next.ReadsSequences(h.Knowledge().Catalog)
+}
 
 // sequenceSource is a table or function through which clients call nextval(). The name 0 stands for all those whose values nobody
 // has asked for yet.
@@ -110,6 +129,9 @@ func (h *Hold) NoteUse(use relay.SequenceUse) {
 	}
 	if session.LastSequence != 0 {
 		client.Remember(&h.waste.bySource, sequenceSource{h.Route.Catalog, session.LastSequence}, 0)
+	}
+	if use.ReturnsValue {
+		h.freshUntil = 0
 	}
 	// After an INSERT that only uses the value, there may be more rows that do.
 	if use.ReturnsValue && h.IsWanted() {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -167,7 +168,7 @@ func TestPauseAndIdleClients(t *testing.T) {
 	g := groupForHolders(t, Front{})
 	g.SQL("CREATE PUBLICATION none")
 	restorable := holder(t, g.Mode("moves"), "SET work_mem = '5MB'")
-	g.Command("PAUSE moves")
+	g.Command("PAUSE moves WITH FORCE")
 	g.Command("RESUME moves")
 	restorable.Asks(t, "SHOW work_mem", "5MB")
 
@@ -192,6 +193,33 @@ func TestPauseAndIdleClients(t *testing.T) {
 	endsWith(t, "the stream", stream, Administrator)
 	g.Command("RESUME")
 	restorable.Asks(t, "SELECT count(*) FROM written", "0")
+}
+
+// The values of currval() and lastval() cannot be restored on another connection.
+func TestPlannedWorkSparesSequenceValues(t *testing.T) {
+	t.Parallel()
+	g := groupForHolders(t, Front{Lines: []string{`lastval_wait = "10s"`}})
+	g.SQL("CREATE SEQUENCE tickets", "GRANT ALL ON tickets TO PUBLIC")
+	c, console := holder(t, g.Mode("moves"), "SELECT nextval('tickets')"), g.Console()
+
+	// A plain PAUSE leaves the session alone, even after it has read its value.
+	Must(t, console.Send(Query("PAUSE moves")))
+	began := time.Now()
+	Await(t, "the pause has had time to take the connection", func() bool {
+		c.Asks(t, "SELECT currval('tickets')", "1")
+		return time.Since(began) > 500*time.Millisecond
+	})
+	Must(t, console.Cancel(g.Pooler.Addr))
+	endsWith(t, "the cancel", console, "E[57014] Z[I]")
+
+	// A switchover waits until it has read its value. The end of the other session shows that the switchover has begun.
+	idle := holder(t, g.Session(), "SELECT 1")
+	c.Asks(t, "SELECT nextval('tickets')", "2")
+	Must(t, console.Send(Query("SWITCHOVER main 8 WITH FORCE")))
+	Must(t, idle.Expect(Administrator))
+	c.Asks(t, "SELECT lastval()", "2")
+	got, err := console.First("NE")
+	Check(t, "the switchover", got[:min(len(got), 1)], err, "N")
 }
 
 func consoleOf(t *testing.T, m *fleet.Member) *Raw {
