@@ -67,10 +67,12 @@ type roster struct {
 	byName map[string]*member
 	byBoot map[evidence.Boot]*member
 	twin   time.Duration // how long two of one name may be alive
+	// vacancies counts the members that have fallen silent, less those that have joined or returned since.
+	vacancies int
 }
 
 func newRoster(twin time.Duration) *roster {
-	return &roster{make(map[string]*member), make(map[evidence.Boot]*member), twin}
+	return &roster{byName: make(map[string]*member), byBoot: make(map[evidence.Boot]*member), twin: twin}
 }
 
 // seen notes that a node is alive, and returns its member and whether that is new.
@@ -87,6 +89,7 @@ func (r *roster) seen(now time.Time, n node, m meta) (_ *member, fresh bool) {
 	fresh = old.state != Alive
 	if fresh {
 		old.since, old.farewell = now, false
+		r.vacancies = max(0, r.vacancies-1)
 	}
 	old.meta, old.node, old.state, old.heard = m, n, Alive, now
 	r.byBoot[m.Boot] = old
@@ -106,6 +109,8 @@ func (r *roster) gone(now time.Time, name string) *member {
 	m.state, m.since = Dead, now
 	if m.farewell {
 		m.state = Left
+	} else {
+		r.vacancies++
 	}
 	return m
 }

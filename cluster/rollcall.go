@@ -31,12 +31,15 @@ func (f *fleet) absent() (missing []roll.Entry, unknown int) {
 }
 
 // quorum is how many members have to be heard, this one included: half of them, and another one; 0 if that does not matter.
+// Beyond fleet_size, a missing member counts only until another takes its place. Otherwise a series of crashes would outnumber a healthy fleet.
 func (f *fleet) quorum() int {
 	if !f.cfg.Fence {
 		return 0
 	}
 	missing, unknown := f.absent()
-	size := 1 + len(f.roster.reached()) + len(missing) + unknown
+	heard := 1 + len(f.roster.reached())
+	places := max(f.cfg.Size, heard+f.roster.vacancies)
+	size := min(places, heard+len(missing)+unknown)
 	if size < 2 {
 		return 0
 	}
@@ -58,6 +61,8 @@ func (f *fleet) noteContacts(now time.Time) {
 func (f *fleet) tickRoll(now time.Time) {
 	f.noteContacts(now)
 	maps.DeleteFunc(f.arriving, func(_ evidence.Boot, until time.Time) bool { return now.After(until) })
+	missing, _ := f.absent()
+	f.roster.vacancies = min(f.roster.vacancies, len(missing)) // A member that was dismissed or written off needs no replacement.
 	// An isolated member that wrote the others off would take itself for the whole fleet, and write again.
 	if isIsolated := 1+len(f.roster.reached()) < f.quorum(); !isIsolated {
 		f.store.withRoll(func(r *roll.Roll) { r.Expire(now) })

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -72,6 +73,45 @@ func TestTheHourLiftsNoFence(t *testing.T) {
 		proxies[0].misses(0)
 		if got := proxies[2].lastQuorum(); got != 2 {
 			t.Errorf("the isolated member has a quorum of %d", got)
+		}
+	})
+}
+
+func TestReplacedMembersIsolateNobody(t *testing.T) {
+	threeMembers(t, 3, func(t *testing.T, n *memnet, proxies []*proxy) {
+		const crashes = 6
+		for i := range crashes {
+			crashed := proxies[1+i%2]
+			n.crash(crashed.cfg.Bind)
+			crashed.close()
+			time.Sleep(time.Duration(i%3) * 15 * time.Second) // Some are replaced before anybody misses them.
+			proxies[1+i%2] = memFleetMember(t, n, crashed, 10+i, func(c *Config) {
+				c.Member = fmt.Sprint("new", i)
+				c.PeerID = uint32(10 + i)
+				c.Bind = memAddr(10 + i)
+				c.Join = []string{memAddr(0).String()}
+			})
+			time.Sleep(time.Minute)
+		}
+		for _, p := range proxies {
+			p.misses(crashes)
+			if got := p.lastQuorum(); got != 2 {
+				t.Errorf("%s has a quorum of %d", p.cfg.Member, got)
+			}
+		}
+	})
+}
+
+func TestMinorityOfAGrownFleetIsIsolated(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		n := newMemnet(1)
+		proxies := memFleet(t, n, 7, func(_ int, c *Config) { c.Size, c.Fence = 2, true })
+		defer closeAll(proxies)
+		eventually(t, 30*time.Second, "all see all", func() bool { return whole(proxies) })
+		n.split(addrs(proxies[:3]), addrs(proxies[3:]))
+		time.Sleep(2 * time.Minute)
+		if got := proxies[0].lastQuorum(); got != 4 {
+			t.Errorf("three of seven members have a quorum of %d", got)
 		}
 	})
 }
