@@ -80,6 +80,8 @@ type lingerer struct {
 type others struct {
 	prefix string            // of their sockets' names; "": they cannot be found
 	own    *net.UnixListener // nil: they cannot find this one
+	// passBack is the socket for this process's cancels, once it has a successor.
+	passBack atomic.Pointer[net.UnixListener]
 	// before is the predecessor. If it is of a version without such a socket, the one for its cancels shows that it lives.
 	before atomic.Pointer[predecessor]
 	// earlier are the predecessors that the others knew of when this process started.
@@ -295,6 +297,10 @@ func removeStale(name string) {
 
 // leave ends what meetOthers began.
 func (o *others) leave() {
+	// This socket closes first, because a process that has no other passes for a version that takes no orders.
+	if ln := o.passBack.Load(); ln != nil {
+		_ = ln.Close()
+	}
 	if o.own != nil {
 		_ = o.own.Close()
 	}

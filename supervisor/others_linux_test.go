@@ -3,6 +3,7 @@ package supervisor
 import (
 	"crypto/rand"
 	"net"
+	"strings"
 	"testing"
 
 	"fencepost/internal/config"
@@ -38,5 +39,23 @@ func TestLingererIsHandedOn(t *testing.T) {
 	lingerer.Close()
 	if all := s.Others(t.Context(), "", nil); len(all) != 0 {
 		t.Errorf("after its end: %v", all)
+	}
+}
+
+// A predecessor that is exiting must not pass for one that takes no orders, because that aborts a switchover.
+func TestExitingPredecessorIsNoLingerer(t *testing.T) {
+	t.Parallel()
+	old := &Fencepost{stopped: make(chan struct{})}
+	defer close(old.stopped)
+	old.config.Store(new(config.Config))
+	var socket strings.Builder
+	takeCancelsBack(old, &socket)
+	successor := &others{earlier: []lingerer{{PID: 1, Socket: socket.String()}}}
+	if all := successor.Others(t.Context(), "", nil); len(all) != 1 {
+		t.Fatalf("while it has clients: %v", all)
+	}
+	old.others.leave()
+	if all := successor.Others(t.Context(), "", nil); len(all) != 0 {
+		t.Errorf("after its last client: %v", all)
 	}
 }

@@ -64,13 +64,14 @@ func (p *predecessor) cancel(key wire.CancelKey, limit time.Duration, done func(
 	return true
 }
 
-// takeCancelsBack tells the successor where to pass keys, and serves them until the process has stopped.
+// takeCancelsBack tells the successor where to pass keys, and serves them until its last client has gone.
 func takeCancelsBack(s *Fencepost, successor io.Writer) {
 	ln, err := net.ListenUnix(passBackNetwork, &net.UnixAddr{Name: "@fencepost-" + rand.Text()})
 	if err != nil {
 		s.log.Warn().Err(err).Msg("cancel requests no longer reach this process")
 		return
 	}
+	s.others.passBack.Store(ln)
 	_, _ = io.WriteString(successor, ln.Addr().String()) // it may have ended
 	guard.Go(guard.LogOnly, func() { <-s.stopped; _ = ln.Close() })
 	serve := func(c *net.UnixConn) {
