@@ -15,7 +15,7 @@ var sentences = []struct {
 	pattern  *regexp.Regexp
 	sentence string
 }{
-	{regexp.MustCompile(`unacceptable label`), "messages of a fleet with another name were refused"},
+	{regexp.MustCompile(`unacceptable label "[^"]`), "messages of a fleet with another name were refused"},
 	{regexp.MustCompile(`public address without encryption`), "the fleet listens on a public address without a secret_key"},
 	{regexp.MustCompile(`decrypt|encrypt`), "messages with another secret_key were refused"},
 	{regexp.MustCompile(`unexpected node`), "messages for an earlier process at this address arrived, as they do after a restart"},
