@@ -235,6 +235,7 @@ func TestWithoutAFleet(t *testing.T) {
 			if got := s.query(query); got != want {
 				t.Errorf("%s: %s", query, got)
 			}
+			s.query("RESUME") // The cases run in any order.
 		}
 		if got := p.session("grafana").query("SHOW FLEET"); len(strings.Split(strings.TrimSpace(got), "\n")) != 2 {
 			t.Error(got)

@@ -98,3 +98,46 @@ func TestMemberFallsSilentDuringPause(t *testing.T) {
 		})
 	}
 }
+
+// An operator who has resumed one member can close the gap without resuming the others first.
+func TestPauseFleetCanBeRepeated(t *testing.T) {
+	fleetTest(t, func(t *testing.T, p, b *process, _ *fakeFleet, c *fakeMember) {
+		s := p.session("ops")
+		expect := func(command, answer, state string) {
+			t.Helper()
+			if got := s.query(command); !strings.Contains(got, answer) {
+				t.Errorf("%s: %s", command, got)
+			}
+			for _, member := range []*process{p, b} {
+				if got := paused(t, member); !strings.HasPrefix(got, state) {
+					t.Errorf("paused after %s: %s", command, got)
+				}
+			}
+		}
+		expect("PAUSE FLEET", "= PAUSE", "yes")
+		b.session("ops").query("RESUME")
+		expect("PAUSE FLEET", "= PAUSE", "yes")
+		c.script = func(string, []string) ([][]string, string) { return nil, "cannot" }
+		expect("PAUSE FLEET", "failed on 1 of 3", "yes")
+		c.script = func(string, []string) ([][]string, string) { return nil, "" }
+		expect("RESUME FLEET", "= RESUME", "no")
+	})
+}
+
+func TestResumeFleetSaysWhatStaysPaused(t *testing.T) {
+	fleetTest(t, func(t *testing.T, p, _ *process, f *fakeFleet, _ *fakeMember) {
+		s := p.session("ops")
+		expect := func(command, want string) {
+			t.Helper()
+			if got := s.query(command); !strings.Contains(got, want) {
+				t.Errorf("%s: %s", command, got)
+			}
+		}
+		s.query("PAUSE app FLEET")
+		expect("RESUME FLEET", `database app stays paused until RESUME "app" FLEET`)
+		s.query("PAUSE FLEET")
+		expect("RESUME app FLEET", "all databases stay paused until RESUME FLEET")
+		f.fall(true)
+		expect("RESUME FLEET", "member c is missing")
+	})
+}

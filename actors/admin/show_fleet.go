@@ -8,6 +8,7 @@ import (
 	"fencepost/actors/admin/ask"
 	"fencepost/actors/admin/prose"
 	"fencepost/cluster"
+	"fencepost/internal/config"
 )
 
 // maxProblems bounds the problems that SHOW FLEET has, the latest ones.
@@ -17,11 +18,11 @@ const maxProblems = 8
 // whole is among the problems of this member, whose self is yes.
 func showFleet(x *execution) (*table, error) {
 	d, err := ask.Fleet(x.ctx, x.ops)
-	return fleetTable(d), err
+	return fleetTable(d, x.ops.Config().Fleet), err
 }
 
 // fleetTable has no rows if d is nil.
-func fleetTable(d *cluster.Description) *table {
+func fleetTable(d *cluster.Description, settings *config.Fleet) *table {
 	t := &table{columns: "ssisssNiiqssiis", names: []string{"member", "address", "peer_id", "state", "version", "boot", "round_trip_ms",
 		"clients", "servers", "last_heard_ms", "draining", "problems", "alive", "fleet_size", "self"}}
 	if d == nil {
@@ -39,7 +40,7 @@ func fleetTable(d *cluster.Description) *table {
 		}
 		problems := memberProblems(m)
 		if m.Self {
-			problems = append(problems, fleetProblems(d)...)
+			problems = append(problems, fleetProblems(d, settings)...)
 		}
 		t.row(m.Member, m.Address, orNone(uint64(m.PeerID)), m.State.String(), m.Version, m.Boot, trip, m.Clients, m.Servers, heard,
 			yesNo(m.Draining), orNull(strings.Join(problems, "; ")), d.Alive, d.Size, yesNo(m.Self))
@@ -50,7 +51,7 @@ func fleetTable(d *cluster.Description) *table {
 func memberProblems(m *cluster.MemberRow) []string {
 	switch {
 	case m.State == cluster.Dead:
-		return []string{"it is missing, and may still be writing"}
+		return []string{"it is missing, and may still be writing: DISMISS it if it is stopped"}
 	case m.Self || !m.SettingsDiffer:
 		return nil
 	case len(m.Differs) == 0:
@@ -59,7 +60,7 @@ func memberProblems(m *cluster.MemberRow) []string {
 	return []string{"its settings differ: " + strings.Join(m.Differs, ", ")}
 }
 
-func fleetProblems(d *cluster.Description) (problems []string) {
+func fleetProblems(d *cluster.Description, settings *config.Fleet) (problems []string) {
 	if !d.Open {
 		problems = append(problems, "it is not listening on its fleet address")
 	}
@@ -68,6 +69,10 @@ func fleetProblems(d *cluster.Description) (problems []string) {
 	}
 	if d.Unknown > 0 {
 		problems = append(problems, fmt.Sprintf("it has never heard of %s, fleet_size is %d", prose.Count(d.Unknown, "member"), d.Size))
+	}
+	sharesLimit := settings != nil && settings.MaxDBConnections > 0
+	if sharesLimit && d.Alive > d.Size {
+		problems = append(problems, fmt.Sprintf("%d members are alive, fleet_size is %d, so they can exceed fleet_max_db_connections", d.Alive, d.Size))
 	}
 	for _, p := range d.Problems[:min(len(d.Problems), maxProblems)] { // the latest one is first
 		text := p.What

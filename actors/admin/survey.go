@@ -61,7 +61,7 @@ func TakeSurvey(ctx context.Context, ops Operations, now time.Time) *Survey {
 		blocked = blockedClients(ctx, ops, s.Pools)
 	}
 	asked.Wait()
-	s.Fleet = fleetTable(fleet).byName()
+	s.Fleet = fleetTable(fleet, ops.Config().Fleet).byName()
 
 	var found findings
 	found.checkProcess(ops.Draining(), slices.Contains(suspended, true), err, fleetErr)

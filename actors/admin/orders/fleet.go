@@ -36,10 +36,30 @@ func (x *Command) AtEveryMember(verb, text string) ([]cluster.Answer, error) {
 	if err != nil {
 		return nil, err
 	}
+	if verb == "RESUME" {
+		x.tellWhatStaysPaused()
+	}
 	if failed := failures(verb, answers); failed != nil {
 		return nil, failed.WithHint("The command took effect on the members that answered ok.")
 	}
 	return answers, nil
+}
+
+// tellWhatStaysPaused follows a RESUME FLEET. No restart ends a pause of the fleet, so the operator must learn what does.
+func (x *Command) tellWhatStaysPaused() {
+	if x.o.IsPaused("") {
+		x.notice("all databases stay paused until RESUME FLEET")
+	}
+	for _, name := range slices.Sorted(slices.Values(x.o.PausedDatabases())) {
+		x.notice(fmt.Sprintf(`database %s stays paused until RESUME "%s" FLEET`, name, strings.ReplaceAll(name, `"`, `""`)))
+	}
+	r, _ := x.callRoll() // The command has taken effect, so it does not fail for want of a notice.
+	if r == nil {
+		return
+	}
+	for _, name := range r.missing {
+		x.notice("member " + name + " is missing: if it is paused, it resumes when it is back in contact")
+	}
 }
 
 // PauseFleet has every member run a PAUSE statement, and undoes it unless all succeed. The members in without need not take part.

@@ -15,7 +15,7 @@ import (
 
 // roll is who is in the fleet, as this member knows it.
 type roll struct {
-	alive         []cluster.MemberRow
+	alive, dead   []cluster.MemberRow
 	missing, left []string // names, sorted
 	unknown       int      // how many more are missing, whose names are not known
 	size          int      // fleet_size
@@ -37,6 +37,7 @@ func rollOf(d *cluster.Description) *roll {
 		case cluster.Alive:
 			r.alive = append(r.alive, m)
 		case cluster.Dead:
+			r.dead = append(r.dead, m)
 			r.missing = append(r.missing, m.Member)
 		case cluster.Left:
 			r.left = append(r.left, m.Member)
@@ -88,7 +89,20 @@ func (r *roll) complete(without []string) error {
 			WithHint(fmt.Sprintf("fleet_size expects %d members with different names. Start the others. If there are no others, lower fleet_size and run RELOAD.", r.size))
 	}
 	return pgerr.ConsoleError(why + "; unreachable: " + strings.Join(unnamed, ", ")).
+		WithDetail(r.explainNamesakes(unnamed)).
 		WithHint(`An unreachable member may still be writing. If it is stopped, run DISMISS "member", or add WITHOUT "member" to this command.`)
+}
+
+// explainNamesakes has a line for each of these missing members whose name the operator also sees as alive.
+func (r *roll) explainNamesakes(names []string) string {
+	var lines []string
+	for _, m := range r.dead {
+		if slices.Contains(names, m.Member) && r.isAlive(m.Member) {
+			lines = append(lines, fmt.Sprintf("The unreachable %s is another process of that name, at %s. "+
+				"DISMISS and WITHOUT do not affect the one that is alive.", m.Member, m.Address))
+		}
+	}
+	return strings.Join(lines, "\n")
 }
 
 // Dismiss is DISMISS: the operator says that a missing member is stopped.

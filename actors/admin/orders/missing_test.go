@@ -68,3 +68,14 @@ func TestWhoIsMissing(t *testing.T) {
 		})
 	}
 }
+
+func TestMissingNamesakeIsExplained(t *testing.T) {
+	r := rollOf(&cluster.Description{Members: []cluster.MemberRow{
+		{Member: "c", Address: "10.0.0.4:7946", State: cluster.Alive},
+		{Member: "c", Address: "10.0.0.3:7946", State: cluster.Dead},
+	}})
+	const want = "The unreachable c is another process of that name, at 10.0.0.3:7946."
+	if got := r.complete(nil).(*pgerr.Error).Detail; !strings.Contains(got, want) {
+		t.Errorf("the detail is %q", got)
+	}
+}

@@ -84,8 +84,9 @@ func (o *Orders) pause(database, order string) (*pause, []chan int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	all := o.paused[""]
-	isSameOrder := all != nil && order != "" && all.order == order // The gossip may be quicker than the command.
-	if all != nil && !isSameOrder || o.suspended {
+	// The gossip may be quicker than the command, or the operator repeats it for a member that has resumed.
+	isRepeated := all != nil && order != "" && all.order != "" && database == ""
+	if all != nil && !isRepeated || o.suspended {
 		return nil, nil, pgerr.ConsoleError("already suspended/paused")
 	}
 	if o.withdrawn(order) {

@@ -56,7 +56,27 @@ var patientJoin = []string{`fleet_join_wait = "1m"`}
 
 func TestMemberBeyondFleetSizeIsMissed(t *testing.T) {
 	t.Parallel()
-	p := &planned{t: t, Lab: StartFleet(t, fleet.Config{Change: func(_ int, s product.Settings) { s["fleet"]["fleet_size"] = 2 }})}
+	p := &planned{t: t, Lab: StartFleet(t, fleet.Config{Change: func(_ int, s product.Settings) {
+		s["fleet"]["fleet_size"] = 2
+		s["fleet"]["fleet_max_db_connections"] = 40
+	}})}
+	first, second, cut := p.Members[0], p.Members[1], p.Members[2]
+	shows(t, first, "3 members are alive, fleet_size is 2")
+	w := p.writersAt(cut, "transaction")
+	Must(t, errors.Join(p.Net.Cut(cut.Name, first.Name), p.Net.Cut(cut.Name, second.Name)))
+	missed(t, cut, first, second)
+	for _, sql := range []string{"SWITCHOVER main 1", "PAUSE FLEET"} {
+		_, err := first.Console(t.Context(), sql)
+		p.write(p.Servers[0], w)
+		if !strings.Contains(detail(err), "unreachable: "+cut.Name) {
+			t.Fatalf("%s, while %s acknowledges writes: %s", sql, cut.Name, detail(err))
+		}
+	}
+}
+
+func TestDismissedMemberLearnsOfAResume(t *testing.T) {
+	t.Parallel()
+	p := &planned{t: t, Lab: StartFleet(t, fleet.Config{})}
 	first, second, silent := p.Members[0], p.Members[1], p.Members[2]
 	p.does(first, "PAUSE FLEET")
 	w := p.writersAt(silent, "transaction")
@@ -65,11 +85,6 @@ func TestMemberBeyondFleetSizeIsMissed(t *testing.T) {
 	defer silent.Signal(syscall.SIGCONT) //nolint:errcheck // the test is over
 	missed(t, silent, first, second)
 	p.does(first, "RESUME FLEET")
-	for _, sql := range []string{"PAUSE FLEET", "SWITCHOVER main 1"} {
-		if _, err := first.Console(t.Context(), sql); !strings.Contains(detail(err), "unreachable: "+silent.Name) {
-			t.Fatalf("%s: %s", sql, detail(err))
-		}
-	}
 	p.does(second, "DISMISS "+silent.Name)
 	p.lists(silent, "left", first)
 	p.does(first, "PAUSE FLEET", "RESUME FLEET")
