@@ -57,8 +57,7 @@ type subscriber struct {
 	to    *actor.PID
 	ready bool // it got Ready
 	// members are those that it was told of last.
-	members []netip.AddrPort
-	quorum  int
+	members Members
 }
 
 // fleet is the actor.
@@ -294,10 +293,10 @@ func (f *fleet) tick(ctx actor.Context, now time.Time, msg *tick) {
 	f.store.locked(func(t *evidence.Table) { t.Expire(now) })
 	f.roster.expire(now)
 	f.tickRoll(now)
-	reached, quorum := f.roster.reached(), f.quorum()
+	members := f.membership()
 	for _, subs := range f.subscribers {
 		for _, s := range subs {
-			s.sendMembers(ctx, reached, quorum)
+			s.sendMembers(ctx, members)
 		}
 	}
 	for _, m := range f.roster.others() {

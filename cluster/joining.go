@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"fencepost/cluster/roll"
+
 	"github.com/asynkron/protoactor-go/actor"
 )
 
@@ -114,17 +116,23 @@ func (f *fleet) expect(now time.Time, members []netip.AddrPort) {
 }
 
 // sendMembers tells a shard where the other members are, and how many there have to be, if that is new to it.
-func (s *subscriber) sendMembers(ctx actor.Context, members []netip.AddrPort, quorum int) {
-	if quorum != s.quorum || !slices.Equal(s.members, members) {
-		s.members, s.quorum = members, quorum
-		ctx.Send(s.to, &Members{Addrs: members, Quorum: quorum})
+func (s *subscriber) sendMembers(ctx actor.Context, m Members) {
+	isSameRun := func(a, b roll.Entry) bool { return a.Boot == b.Boot && a.Changes == b.Changes }
+	if m.Quorum != s.members.Quorum || !slices.Equal(s.members.Addrs, m.Addrs) || !slices.EqualFunc(s.members.Missing, m.Missing, isSameRun) {
+		s.members = m
+		ctx.Send(s.to, &m)
 	}
+}
+
+func (f *fleet) membership() Members {
+	missing, _ := f.absent()
+	return Members{Addrs: f.roster.reached(), Quorum: f.quorum(), Missing: missing}
 }
 
 func (f *fleet) sayReady(ctx actor.Context, s *subscriber) {
 	if f.ready && !s.ready {
 		s.ready = true
-		s.sendMembers(ctx, f.roster.reached(), f.quorum()) // before it grants anything
+		s.sendMembers(ctx, f.membership()) // before it grants anything
 		ctx.Send(s.to, &Ready{Joined: f.joined})
 	}
 }

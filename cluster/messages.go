@@ -7,6 +7,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/cluster/evidence"
+	"fencepost/cluster/roll"
 	"fencepost/internal/metrics"
 	"fencepost/internal/role"
 )
@@ -24,6 +25,7 @@ type (
 		Generation uint64
 		Claims     []evidence.Record
 		Members    []netip.AddrPort
+		Missing    []roll.Entry // as of the last Members before the restart
 	}
 	// Publish tells the others what a look at a host showed. Send every one: a changed result goes out at once, the
 	// rest now and then. Observer and Seq are set here. Nothing answers.
@@ -79,6 +81,8 @@ type (
 	Members struct {
 		Addrs  []netip.AddrPort
 		Quorum int
+		// Missing are for the state file, because all members that know of them may restart at once.
+		Missing []roll.Entry
 	}
 	// Ready says that the shard may grant writes, as far as the fleet is concerned. It is sent once to each subscriber, after
 	// what was known by then. Joined: some other member was heard; else JoinWait is over, or there is no member to join.

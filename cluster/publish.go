@@ -9,6 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/cluster/evidence"
+	"fencepost/cluster/roll"
 	"fencepost/internal/role"
 )
 
@@ -32,7 +33,8 @@ func (f *fleet) subscribe(ctx actor.Context, now time.Time, msg *Subscribe) {
 	}
 	s := f.subscribers[msg.Shard][i]
 	s.ready = false
-	s.members, s.quorum = nil, 0
+	s.members = Members{Missing: msg.Missing}
+	f.store.withRoll(func(r *roll.Roll) { r.Merge(now, roll.Copy{Entries: msg.Missing}) })
 	f.generation(ctx, now, msg.Shard, msg.Generation, s)
 	for _, r := range msg.Claims {
 		f.merge(now, r)

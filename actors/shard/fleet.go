@@ -79,6 +79,11 @@ func (a *decider) joinFleet(now time.Time) {
 	for _, member := range a.mem.record.Members.Values() {
 		subscribe.Members = append(subscribe.Members, member.AddrPort)
 	}
+	for _, absentee := range a.mem.record.Missing.Values() {
+		if entry, ok := absentee.Entry(now); ok {
+			subscribe.Missing = append(subscribe.Missing, entry)
+		}
+	}
 	a.ctx.Send(a.cfg.Fleet, subscribe)
 	a.feedJudge(now)
 }
@@ -244,10 +249,16 @@ func (a *decider) hearMembers(now time.Time, m *cluster.Members) {
 	for _, addr := range m.Addrs[:min(len(m.Addrs), maxMembers)] {
 		present = append(present, known.Member{AddrPort: addr})
 	}
-	if r := a.mem.record; present != nil {
-		r.Members.Replace(now, present)
-		a.learn(now, election.Learnt{Record: r})
+	var missing []known.Absentee
+	for _, entry := range m.Missing[:min(len(m.Missing), maxMembers)] {
+		missing = append(missing, known.AbsenteeOf(entry))
 	}
+	r := a.mem.record
+	r.Missing.Replace(now, missing)
+	if present != nil {
+		r.Members.Replace(now, present)
+	}
+	a.learn(now, election.Learnt{Record: r})
 	a.judge(now, evidence.MembersHeard{Heard: len(m.Addrs) + 1, Quorum: m.Quorum, TTL: a.mem.settings.Election.TTL})
 }
 

@@ -20,6 +20,7 @@ func Merge(a, b Record) Record {
 		Standing:   a.Standing.merge(b.Standing),
 		Forks:      a.Forks.merge(b.Forks),
 		Members:    a.Members.merge(b.Members),
+		Missing:    a.Missing.merge(b.Missing),
 		Notice:     a.Notice.merge(b.Notice),
 		Lost:       a.Lost.Merge(b.Lost...),
 	}

@@ -35,8 +35,10 @@ type Record struct {
 	Forks     Set[Fork]        `json:"forks,omitempty"`
 	// Members are the last addresses of the fleet's other members.
 	Members Set[Member] `json:"members,omitempty"`
-	Notice  *Notice     `json:"notice,omitempty"`
-	Lost    lost.List   `json:"lost,omitempty"`
+	// Missing are the members that may be writing unseen.
+	Missing Set[Absentee] `json:"missing_members,omitempty"`
+	Notice  *Notice       `json:"notice,omitempty"`
+	Lost    lost.List     `json:"lost,omitempty"`
 }
 
 // Cluster is the part of a Record that FORGET clears.

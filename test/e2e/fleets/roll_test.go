@@ -9,6 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rs/zerolog"
+
+	"fencepost/actors/shard/store"
 	"fencepost/soak/fleet"
 	"fencepost/soak/rig/fetch"
 	"fencepost/soak/rig/pgcluster"
@@ -72,6 +75,31 @@ func TestMemberBeyondFleetSizeIsMissed(t *testing.T) {
 			t.Fatalf("%s, while %s acknowledges writes: %s", sql, cut.Name, detail(err))
 		}
 	}
+}
+
+// The only member that knows of the missing one restarts, and fleet_size does not expect another.
+func TestMissingMemberOutlastsARestart(t *testing.T) {
+	t.Parallel()
+	p := &planned{t: t, Lab: StartFleet(t, fleet.Config{Members: 2, State: true, Change: func(_ int, s product.Settings) {
+		s["fleet"]["fleet_size"] = 1
+	}})}
+	m, cut := p.Members[0], p.Members[1]
+	restart := func(missing int) {
+		Await(t, "the state file is current", func() bool {
+			return len(store.Disk{}.Load(p.StateFile(m.Name), zerolog.Nop()).Missing.Values()) == missing
+		})
+		Must(t, errors.Join(m.Stop(), m.Start(t.Context())))
+		ShardShows(t, m, "elected", p.Servers[0].Front)
+	}
+	Must(t, p.Net.Cut(cut.Name, m.Name))
+	missed(t, cut, m)
+	restart(1)
+	_, err := m.Console(t.Context(), "PAUSE FLEET")
+	Mentions(t, "PAUSE FLEET", detail(err), "unreachable: "+cut.Name)
+
+	p.does(m, "DISMISS "+cut.Name)
+	restart(0)
+	p.does(m, "PAUSE FLEET", "RESUME FLEET")
 }
 
 func TestDismissedMemberLearnsOfAResume(t *testing.T) {
