@@ -105,6 +105,7 @@ func TestPastHistoriesWithHandovers(t *testing.T) {
 		{seed: 93004272},                        // a frozen member rejected a promotion that a cut-off one followed
 		{seed: 93002294},                        // a late state file names the cluster that the fleet chose
 		{seed: 94000062},                        // FORGET waited for the state file, and rejected the promotion in it
+		{seed: 95000078},                        // a reload elected the primary's other address, which ended open transactions
 	} {
 		past.resolves = resolvesByDefault(past.seed)
 		past.withHolds = past.resolves

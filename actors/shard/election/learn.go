@@ -109,12 +109,12 @@ func (m *Machine) learnBars(before []known.Bar, e Learnt) {
 }
 
 // learnPrimary takes another process's last primary for this one's. By its start time that server is never taken for a barred one,
-// not even at a barred one's address.
+// not even at a barred one's address. If it has several addresses, it stays at the one where the open transactions are.
 func (m *Machine) learnPrimary() {
 	m.last = ""
 	m.route = route{}
 	if p := m.record.Primary.Value; p.StartedMicros != 0 {
-		m.route.last = role.Observation{SystemID: p.SystemID, Started: time.UnixMicro(p.StartedMicros)}
+		m.route.last = role.Observation{Host: p.Host, SystemID: p.SystemID, Started: time.UnixMicro(p.StartedMicros)}
 	}
 }
 
