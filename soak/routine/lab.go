@@ -61,6 +61,7 @@ type lab struct {
 	news          *channel
 	jobsMayRun    sync.RWMutex // Each job holds it for reading while it wants or has the advisory lock.
 	cancelsMayRun sync.RWMutex // It is held for reading during each statement that is cancelled.
+	failedOverAt  time.Time    // when the clients had got over the last failover
 	bystanders    *client      // nil before the first kill
 }
 

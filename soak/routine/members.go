@@ -157,8 +157,10 @@ func (l *lab) pagesNotGreen(ctx context.Context) (headlines []string) {
 		headlines = nil
 		for _, m := range l.members {
 			page := try.Get(m.Get(ctx, "/"))
-			if strings.Contains(page, "What to do:") {
-				headline, _, _ := strings.Cut(page, "\n")
+			headline, _, _ := strings.Cut(page, "\n")
+			// The page rightly recalls the errors of a failover. Any present problem would have the headline instead.
+			recallsFailover := time.Since(l.failedOverAt) < time.Minute && strings.Contains(headline, "got an error in the last minute")
+			if strings.Contains(page, "What to do:") && !recallsFailover {
 				headlines = append(headlines, m.Name+": "+headline)
 			}
 		}

@@ -51,6 +51,7 @@ func (l *lab) failOver(ctx context.Context) {
 	l.replacePrimaryBetweenJobs(ctx, old, next)
 	try.To(old.Start(ctx))
 	l.awaitTurns(ctx)
+	l.failedOverAt = time.Now()
 	try.To(old.Stop(ctx, pgcluster.Fast))
 	try.To(old.Rebuild(ctx, next))
 	try.To(l.cluster.CatchUp(ctx))
