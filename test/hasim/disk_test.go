@@ -179,7 +179,7 @@ func (w *process) inheritLate(r known.Record) {
 func (w *process) recallsLate(cluster uint64) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.lateFile.SystemID == cluster && !w.obeyed.After(w.lateAt)
+	return cluster != 0 && w.lateFile.SystemID == cluster && !w.obeyed.After(w.lateAt)
 }
 
 // ignoresLateBar reports whether a write went to a copy although the file with its bar had been read. With world.mu held.

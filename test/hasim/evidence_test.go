@@ -195,7 +195,8 @@ func (o *oracle) taken(message any) {
 	}
 	o.w.mu.Unlock()
 	if v.SystemID == o.last.SystemID && v.Floor < o.last.Floor || o.last.SystemID != 0 && v.SystemID != o.last.SystemID {
-		if !o.forgets {
+		isPutRightByFile := v.SystemID != o.last.SystemID && o.w.recallsLate(v.SystemID)
+		if !o.forgets && !isPutRightByFile {
 			o.w.problem("without FORGET the floor went from %d of %d to %d of %d", o.last.Floor, o.last.SystemID, v.Floor, v.SystemID)
 		}
 		o.forgets = false

@@ -106,6 +106,7 @@ func TestPastHistoriesWithHandovers(t *testing.T) {
 		{seed: 93002294},                        // a late state file names the cluster that the fleet chose
 		{seed: 94000062},                        // FORGET waited for the state file, and rejected the promotion in it
 		{seed: 95000078},                        // a reload elected the primary's other address, which ended open transactions
+		{seed: 96002525},                        // a late state file takes the writes from a stranger
 	} {
 		past.resolves = resolvesByDefault(past.seed)
 		past.withHolds = past.resolves
