@@ -91,10 +91,12 @@ func (a *decider) startVisit(v *visit, work func() (known.Record, error)) {
 // load reads the state file of a shard that has not begun. stateOverdue ends the wait for it.
 func (a *decider) load(path string) {
 	overdue := strategy.SendAfter(a.ctx, store.Patience, stateOverdue{})
-	a.startVisit(&visit{path: path, isLoad: true}, func() (known.Record, error) {
+	v := &visit{path: path, isLoad: true}
+	a.startVisit(v, func() (known.Record, error) {
 		defer overdue.Stop()
 		return a.cfg.Store.Load(path, a.log), nil
 	})
+	a.cfg.Shard.addUnread(v)
 }
 
 // awaitLoad handles a message while the state file is being read. Few messages come in that time, and they are kept.
@@ -104,6 +106,7 @@ func (a *decider) awaitLoad(message any) {
 		if v := a.mem.keeper.ended(); v != nil {
 			a.mem.record = known.Learn(v.stored, a.mem.record)
 			a.begin()
+			a.cfg.Shard.dropUnread(v)
 		}
 	case stateOverdue:
 		a.logOverdue()
@@ -126,6 +129,7 @@ func (a *decider) takeVisit(now time.Time) {
 		return
 	}
 	a.learn(now, election.Learnt{Record: v.stored, IsEarlier: v.isLoad})
+	a.cfg.Shard.dropUnread(v)
 	k.hasFailed = v.Err != nil
 	if !k.hasFailed {
 		k.failures = seldom.Line{}

@@ -22,6 +22,8 @@ type Knowledge struct {
 	Servers   []string     `json:"servers"`
 	Addresses []string     `json:"addresses"`
 	Record    known.Record `json:"record"`
+	// unread are the loads of state files that Record lacks so far.
+	unread []*visit
 }
 
 // SetServers gives Knowledge.Servers, and the databases that are on them.
@@ -92,7 +94,13 @@ func (s *Shard) Inherit(r known.Record) { s.setRecord(known.Learn(s.Knowledge().
 
 // InheritFrom is Inherit for whichever of some earlier shards concern this one.
 func (s *Shard) InheritFrom(earlier []Knowledge) {
-	heritage := s.Knowledge().heritage(earlier)
+	own := s.Knowledge()
+	for _, other := range earlier {
+		if own.IsSameShard(other) {
+			s.addUnread(other.unread...)
+		}
+	}
+	heritage := own.heritage(earlier)
 	for _, r := range heritage {
 		s.Inherit(r)
 	}
