@@ -107,6 +107,9 @@ func TestPastHistoriesWithHandovers(t *testing.T) {
 		{seed: 94000062},                        // FORGET waited for the state file, and rejected the promotion in it
 		{seed: 95000078},                        // a reload elected the primary's other address, which ended open transactions
 		{seed: 96002525},                        // a late state file takes the writes from a stranger
+		{seed: 96003684},                        // a reload replaced a shard whose state file had not answered yet
+		{seed: 96003823},                        // the source names the primary by its new address
+		{seed: 96004619},                        // a grant crosses a reload
 	} {
 		past.resolves = resolvesByDefault(past.seed)
 		past.withHolds = past.resolves

@@ -158,8 +158,15 @@ func (m *manager) bounded(p *process, now time.Time) {
 	p.oracle.mu.Lock()
 	defer p.oracle.mu.Unlock()
 	for b, h := range p.oracle.leases {
-		if h.target == lane.ReadWrite && h.host != t.ruled.Leader.Name && h.since.Before(t.ruled.Asked) {
+		if h.target == lane.ReadWrite && !m.w.isSameServer(h.host, t.ruled.Leader.Name) && h.since.Before(t.ruled.Asked) {
 			p.problem("backend %d on %s is leased for writes, and since %v the source %s", b.ID(), h.host, t.since.Sub(epoch), t.ruled)
 		}
 	}
+}
+
+// isSameServer reports whether two addresses lead to one server.
+func (w *world) isSameServer(a, b string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return a == b || w.routes[a] != nil && w.routes[a] == w.routes[b]
 }

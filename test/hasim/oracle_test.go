@@ -43,6 +43,7 @@ type oracle struct {
 	heard       map[uint64]uint32           // … or perhaps
 	shown       map[string]role.Observation // the last answer of each host with an identifier that the shard's actor was told
 	copies      copies
+	replaced    replacedView
 	awaits      bool // the shard has not heard its fleet yet, and so raises no floor
 	open        map[*backend.Backend]*idle
 	beat        time.Time // when the shard's actor took something in last
@@ -256,7 +257,7 @@ func (o *oracle) between() {
 }
 
 func (o *oracle) granted(from string, m *lane.Granted) {
-	a, b, v := o.answered(from, m.Req), m.Backend, o.w.shard.View()
+	a, b, v := o.answered(from, m.Req), m.Backend, o.viewOfGrant(m.Epoch)
 	if o.left[from] {
 		return // the lane takes it back when it hears of that
 	}

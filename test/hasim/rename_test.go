@@ -76,6 +76,7 @@ func (o *oracle) watchNewShard() []shard.HostSetting {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.heard[o.last.SystemID] = max(o.heard[o.last.SystemID], o.last.Floor)
+	o.replaced = replacedView{view: o.last, at: time.Now()}
 	o.last = &shard.View{}
 	o.starts = 0
 	o.cut = time.Now()
@@ -86,4 +87,20 @@ func (o *oracle) watchNewShard() []shard.HostSetting {
 	defer o.w.mu.Unlock()
 	clear(o.w.stale.standbys)
 	return o.hosts
+}
+
+// replacedView is the last view of the shard that a reload has ended.
+type replacedView struct {
+	view *shard.View
+	at   time.Time
+}
+
+// viewOfGrant returns the view by which a grant is judged. A lane goes by the old shard's while the reload is in its mailbox.
+func (o *oracle) viewOfGrant(epoch uint64) *shard.View {
+	present := o.w.shard.View()
+	isReloadOnItsWay := time.Since(o.replaced.at) < 50*time.Microsecond
+	if isReloadOnItsWay && epoch != present.Epoch {
+		return o.replaced.view
+	}
+	return present
 }
