@@ -9,12 +9,6 @@ import (
 
 // A reload may replace a shard whose state file has not answered yet. The heir may have another file, so it takes that answer too.
 
-// inheritedLoad says that the state file of a replaced shard has answered.
-type inheritedLoad struct{ *visit }
-
-// IgnoreDeadLetterLogging keeps the log quiet if the heir has ended too.
-func (inheritedLoad) IgnoreDeadLetterLogging() {}
-
 func (s *Shard) addUnread(loads ...*visit) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
