@@ -110,7 +110,7 @@ func TestShardOfWhichNothingIsKnown(t *testing.T) {
 			s.row = shard.Row{Name: "main", View: *shard.NewShard("main").View()}
 		})
 		s := p.session("grafana")
-		if got := s.query("SHOW SHARDS"); !strings.Contains(got, "\nmain|unhealthy|NULL|0|NULL|0|NULL|NULL|1|0|NULL|NULL|NULL|nothing is known yet|NULL|0\n") {
+		if got := s.query("SHOW SHARDS"); !strings.Contains(got, "\nmain|unhealthy|NULL|0|NULL|0|NULL|NULL|1|0|NULL|NULL|2000-01-01 00:00:00 UTC|nothing is known yet|NULL|0\n") {
 			t.Error(got)
 		}
 		if got := s.query("SHOW REPLICATION"); strings.Contains(got, "main") {
