@@ -29,7 +29,8 @@ func (c *Console) operation(ctx context.Context, op *cluster.Operation) {
 	defer cancel()
 	done := &cluster.OperationDone{ID: op.ID}
 	rows, err := c.perform(ctx, op.From, op.Verb, op.Args)
-	if done.Rows = rows; err != nil {
+	done.Rows = rows
+	if err != nil {
 		done.Err = ask.InOneLine(ask.AsError(err))
 	}
 	done.Paused = orders.HasPausedWrites(op.Verb, rows)

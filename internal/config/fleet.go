@@ -122,7 +122,8 @@ func (r *reader) readFleet(c *Config) {
 	}
 	for name, table := range r.named("peers") {
 		id, err := strconv.Atoi(name)
-		if err != nil || id < 1 || id > maxPeerID || strconv.Itoa(id) != name {
+		isPlainNumber := err == nil && strconv.Itoa(id) == name
+		if !isPlainNumber || id < 1 || id > maxPeerID {
 			r.problem("must be named by the peer_id of the other process, from 1 to 16383", nil, "peers", name)
 			continue
 		}

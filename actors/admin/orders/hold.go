@@ -74,12 +74,13 @@ func (o *Orders) holdShard(ctx context.Context, args []string) (*holding, error)
 		return nil, pgerr.ConsoleError("no such shard: " + name)
 	}
 	row, ok := ask.Shard(ctx, o.ops, ref)
+	hasOtherPrimary := from != "" && row.View.Elected != "" && row.View.Elected != from
 	switch {
 	case !ok:
 		return nil, x.silence(ref)
 	case row.Static:
 		return nil, pgerr.ConsoleError("shard " + name + " does not track a primary").WithDetail("Its only host has the role any: there is no second host to switch to.")
-	case from != "" && row.View.Elected != "" && row.View.Elected != from && !o.heldFor(order, ref):
+	case hasOtherPrimary && !o.heldFor(order, ref):
 		// This member came to the fleet after the switchover: to hold the new primary would begin another one.
 		return &holding{from: from, elected: row.View.Elected}, nil
 	}
