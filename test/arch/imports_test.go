@@ -13,7 +13,7 @@ import (
 // pure packages decide and do nothing else: no clock, goroutine, random, I/O or log.
 var pure = []string{
 	"internal/wire", "internal/role", "internal/ownsql", "internal/sqltext", "internal/queries", "internal/state", "internal/replay", "internal/catalog", "internal/auth/hba",
-	"internal/request", "internal/outcome", "internal/safetext", "internal/cacheline",
+	"internal/request", "internal/outcome", "internal/safetext", "internal/cacheline", "internal/share",
 	"internal/conversation", "actors/backend/prepared", "actors/backend/cancellease",
 	"actors/lane/pool", "actors/lane/grant", "actors/lane/placement", "actors/lane/quick",
 	"actors/shard/known", "actors/shard/hold", "actors/shard/trail/confirmed", "actors/shard/election", "actors/shard/health", "actors/shard/trail", "actors/shard/lost",
@@ -25,7 +25,7 @@ var pure = []string{
 var order = [][]string{
 	{"internal/seldom"},
 	{"internal/guard"},
-	{"internal/cacheline", "internal/mono", "internal/dns", "internal/safetext", "internal/textfile", "internal/pgerr", "internal/ownsql"},
+	{"internal/cacheline", "internal/mono", "internal/dns", "internal/safetext", "internal/textfile", "internal/pgerr", "internal/ownsql", "internal/share"},
 	{"internal/wire", "internal/role", "internal/auth/hba", "internal/auth/pam", "internal/senterrors"},
 	{"internal/sqltext", "internal/conversation"},
 	{"internal/room", "internal/state", "internal/tlsconf"},
