@@ -48,6 +48,15 @@ type MemberRow struct {
 	// SettingsDiffer: it does not have the settings this member has. Differs says which, once it has answered.
 	SettingsDiffer bool
 	Differs        []string
+	// Shares are sorted by server. There are none for a member that is not alive, or that runs without fleet_max_server_connections.
+	Shares []ShareRow
+}
+
+// ShareRow is one member's part of fleet_max_server_connections at one server, in connections.
+type ShareRow struct {
+	Server string // as "host:port"
+	Demand int    // what its clients have lately used or waited for
+	Share  int    // what the other members leave to it
 }
 
 // EvidenceRow is what one observer said of one host, and the highest timeline it claims for it.

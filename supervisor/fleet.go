@@ -110,6 +110,9 @@ func common(cfg *config.Config) map[string]string {
 	}
 	if f := cfg.Fleet; f != nil {
 		all["fleet.fleet_size"], all["fleet.fleet_max_db_connections"], all["fleet.isolated"] = fmt.Sprint(f.Size), fmt.Sprint(f.MaxDBConnections), string(f.Isolated)
+		if f.MaxServerConnections > 0 {
+			all["fleet.fleet_max_server_connections"] = fmt.Sprint(f.MaxServerConnections)
+		}
 	}
 	return all
 }

@@ -57,6 +57,9 @@ type Fleet struct {
 	// Maximum number of connections from the whole fleet to one database on one host. Each member may open
 	// fleet_max_db_connections / fleet_size of them, but at least one. A lower max_db_connections still applies. 0 is no limit.
 	MaxDBConnections int `key:"fleet_max_db_connections" default:"0" min:"0" max:"1000000" unit:"connections" reload:"yes"`
+	// Maximum number of connections from the whole fleet to each server, for pools and LISTEN, however many members there are.
+	// The members divide it by their load, and each gets at least one. A lower max_server_connections still applies. 0 is no limit.
+	MaxServerConnections int `key:"fleet_max_server_connections" default:"0" min:"0" max:"1000000" unit:"connections" reload:"yes"`
 }
 
 // Peer is a section [peers.NUMBER]: another Fencepost, or PgBouncer, that cancels are passed on to. A fleet needs none.
@@ -234,5 +237,6 @@ func reloadedFleet(running, loaded *Fleet) *Fleet {
 	next := *running
 	next.Join, next.SecretKey, next.JoinWait = slices.Clone(loaded.Join), loaded.SecretKey, loaded.JoinWait
 	next.Size, next.Isolated, next.MaxDBConnections = loaded.Size, loaded.Isolated, loaded.MaxDBConnections
+	next.MaxServerConnections = loaded.MaxServerConnections
 	return &next
 }
