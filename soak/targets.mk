@@ -74,6 +74,12 @@ bench-overload: ## what clients see when slow work fills the pool, beside PgBoun
 	$(GO) run ./soak/bench/overload $(if $(ONLY),-only $(ONLY)) \
 		$(if $(FENCEPOST),-fencepost $(FENCEPOST)) $(if $(PGBOUNCER),-pgbouncer $(PGBOUNCER)) $(BENCHFLAGS)
 
+.PHONY: bench-tenants
+bench-tenants: ## 4, 50 and 500 pools under one limit, beside PgBouncer; a missed aim fails (ONLY=scenes; FENCEPOST=path); three minutes
+	$(call servers,18)
+	$(GO) run ./soak/bench/tenants $(if $(ONLY),-only $(ONLY)) \
+		$(if $(FENCEPOST),-fencepost $(FENCEPOST)) $(if $(PGBOUNCER),-pgbouncer $(PGBOUNCER)) $(BENCHFLAGS)
+
 .PHONY: bench-catalog
 bench-catalog: ## what the catalog costs on large schemas, beside PgBouncer; a missed aim fails (SCALE=1: full size, not a tenth; ONLY=scenarios)
 	$(call servers,18)

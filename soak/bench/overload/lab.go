@@ -4,11 +4,11 @@ import (
 	"context"
 	"fmt"
 	"strconv"
-	"syscall"
 	"time"
 
 	"github.com/prometheus/procfs"
 
+	"fencepost/soak/bench/beside"
 	"fencepost/soak/rig/pgbouncer"
 	"fencepost/soak/rig/pgcluster"
 	"fencepost/soak/rig/poll"
@@ -43,12 +43,7 @@ var arms = []arm{
 }
 
 // lab has the programs of a run. Its functions that return no error end the scene through package try.
-type lab struct {
-	dir, version  string
-	account       *syscall.Credential
-	program       string
-	pgbouncerArgv []string
-}
+type lab struct{ *beside.Lab }
 
 // result is what came of a scene on one arm.
 type result struct {
@@ -87,7 +82,7 @@ func (l *lab) startServer(ctx context.Context, s scene) *pgcluster.Cluster {
 		places = poolSize
 	}
 	settings := map[string]string{"max_connections": strconv.Itoa(places + reserved), "superuser_reserved_connections": strconv.Itoa(reserved), "jit": "off"}
-	return try.Get(pgcluster.Start(ctx, pgcluster.Options{Version: l.version, Conf: settings, Roles: []pgcluster.Role{{Name: user}}}))
+	return try.Get(pgcluster.Start(ctx, pgcluster.Options{Version: l.Version, Conf: settings, Roles: []pgcluster.Role{{Name: user}}}))
 }
 
 func createTables(ctx context.Context, server *pgcluster.Node) {
@@ -111,18 +106,10 @@ func (l *lab) startFencepost(ctx context.Context, a arm, server string) (string,
 		"users":     {user: product.Section{"password": "unused"}},
 		"databases": {database: product.Section{"shard": "main"}},
 	}
-	dir := try.Get(program.Folder(l.dir, "fencepost", nil))
-	started := try.Get(product.Start(ctx, product.Config{Program: l.program, Dir: dir, Settings: settings}))
-	return started.Addr, started.Process()
+	return l.StartFencepost(ctx, settings)
 }
 
 func (l *lab) startPgBouncer(ctx context.Context, _ arm, server string) (string, *program.Process) {
-	addr, _, err := pgcluster.FreeAddr()
-	try.To(err)
-	dir := try.Get(program.Folder(l.dir, "pgbouncer", l.account))
 	settings := fmt.Sprintf("pool_mode = transaction\ndefault_pool_size = %d\nmax_client_conn = %d\n", poolSize, maxClients)
-	process := try.Get(pgbouncer.Start(pgbouncer.Config{Name: "pgbouncer", Argv: l.pgbouncerArgv, Dir: dir, Addr: addr,
-		Server: server, Database: database, User: user, More: settings, As: l.account}))
-	try.To(process.Listening(ctx, 30*time.Second, addr))
-	return addr, process
+	return l.StartPgBouncer(ctx, pgbouncer.Config{Server: server, Database: database, User: user, More: settings})
 }

@@ -27,6 +27,8 @@ type Config struct {
 	More     string   // lines of [pgbouncer], and other sections behind them
 	Env      []string
 	As       *syscall.Credential
+
+	MoreUsers []string // who may log in like User
 }
 
 // Start starts it. It may not accept clients yet.
@@ -46,5 +48,9 @@ func (c Config) Write() (string, error) {
 	users, file := filepath.Join(c.Dir, "users.txt"), filepath.Join(c.Dir, "pgbouncer.ini")
 	ini := fmt.Sprintf("[databases]\n%s = host=%s port=%d %s\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = %d\nunix_socket_dir =\n"+
 		"auth_type = trust\nauth_file = %s\n%s", name, server.Addr(), server.Port(), rest, own.Port(), users, c.More)
-	return file, errors.Join(os.WriteFile(file, []byte(ini), 0o644), os.WriteFile(users, fmt.Appendf(nil, "%q %q\n", c.User, c.Password), 0o644))
+	var passwords []byte
+	for _, user := range append([]string{c.User}, c.MoreUsers...) {
+		passwords = fmt.Appendf(passwords, "%q %q\n", user, c.Password)
+	}
+	return file, errors.Join(os.WriteFile(file, []byte(ini), 0o644), os.WriteFile(users, passwords, 0o644))
 }
