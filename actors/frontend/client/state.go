@@ -169,7 +169,7 @@ func (s *State) DefaultIsolation() sqltext.Isolation {
 }
 
 // MayResetStartupSetting reports whether code may change a setting that the client's startup packet has.
-func (s *State) MayResetStartupSetting(reach catalog.Reach) bool {
+func (s *State) MayResetStartupSetting(reach *catalog.Reach) bool {
 	if s.StartupSettings == NoSettings || s.Settings == NoSettings {
 		return false
 	}

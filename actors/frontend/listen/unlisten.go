@@ -60,6 +60,6 @@ func leaseNeedsChannels(l *relay.Lease) bool {
 	return mayPin || mayList || slices.ContainsFunc(next.Statements, func(s request.Statement) bool {
 		mayExtendLease := s.MayOpenTransaction() || s.Facts.May(sqltext.Keeps|sqltext.Sticks)
 		mayCommitBeforeAnError := s.Facts.May(sqltext.Listens) && len(next.Statements) > 1
-		return mayExtendLease || mayCommitBeforeAnError || relay.MayUnlistenUnseen(s.Facts.Session, reach)
+		return mayExtendLease || mayCommitBeforeAnError || relay.MayUnlistenUnseen(s.Facts.Session, &reach)
 	})
 }

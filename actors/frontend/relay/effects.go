@@ -31,17 +31,17 @@ func (r *Pass) noteStatement(facts sqltext.Facts) {
 	}
 	r.announceLoginChanges(facts)
 	r.suspectLoginChanges(facts, r.Reach.Does)
-	r.NoteEffects(facts.Session, r.Reach)
-	r.mayHaveHiddenReset = r.mayHaveHiddenReset || r.Session.MayResetStartupSetting(r.Reach)
+	r.NoteEffects(facts.Session, &r.Reach)
+	r.mayHaveHiddenReset = r.mayHaveHiddenReset || r.Session.MayResetStartupSetting(&r.Reach)
 	if r.Reach.Resets != nil {
 		r.warnOfResets()
 	}
 	r.noteConversions(facts, r.Reach.Does)
-	r.noteSequenceUse(facts, r.Reach)
+	r.noteSequenceUse(facts, &r.Reach)
 }
 
 // NoteEffects notes what a statement may do. shown is the report on its text, and may be nil.
-func (l *Lease) NoteEffects(shown *sqltext.Report, reach catalog.Reach) {
+func (l *Lease) NoteEffects(shown *sqltext.Report, reach *catalog.Reach) {
 	if reach.Does&catalog.Unjudged != 0 {
 		l.noteUnjudged(shown)
 	}
@@ -80,8 +80,8 @@ func (l *Lease) NoteEffects(shown *sqltext.Report, reach catalog.Reach) {
 }
 
 // combine makes one report of what the text shows and what the code that it reaches may do.
-func (l *Lease) combine(shown *sqltext.Report, reach catalog.Reach) sqltext.Report {
-	all := sqltext.Report{Does: asDoings(reach.Does)}
+func (l *Lease) combine(shown *sqltext.Report, reach *catalog.Reach) (all sqltext.Report) {
+	all.Does = asDoings(reach.Does)
 	if shown != nil {
 		all.Does |= shown.Does &^ sqltext.Calls // the catalog has said what the calls do
 		all.Names = shown.Names
@@ -114,7 +114,7 @@ func asDoings(effects catalog.Effects) (does sqltext.Does) {
 }
 
 // noteForPreparedStatements tells the connection's prepared statements if the server may read a text differently from now on.
-func (l *Lease) noteForPreparedStatements(all *sqltext.Report, reach catalog.Reach) {
+func (l *Lease) noteForPreparedStatements(all *sqltext.Report, reach *catalog.Reach) {
 	statements := l.Backend.Statements()
 	if all.May(sqltext.Reinterprets | sqltext.Resets | sqltext.ResetsAll) {
 		statements.NoteChangeOfMeaning()
@@ -126,7 +126,7 @@ func (l *Lease) noteForPreparedStatements(all *sqltext.Report, reach catalog.Rea
 }
 
 // residueOf returns what a statement may leave that no inspection would show.
-func (l *Lease) residueOf(all *sqltext.Report, reach catalog.Reach) (residue backend.Residue) {
+func (l *Lease) residueOf(all *sqltext.Report, reach *catalog.Reach) (residue backend.Residue) {
 	if all.May(sqltext.Hidden | sqltext.Keeps) {
 		residue |= backend.UnlistedSettings | backend.SequenceValues
 	}
@@ -155,7 +155,7 @@ func (l *Lease) residueOf(all *sqltext.Report, reach catalog.Reach) (residue bac
 }
 
 // MayUnlistenUnseen reports whether a statement may leave channels that its text does not show, or not as the server spells them. r may be nil.
-func MayUnlistenUnseen(r *sqltext.Report, reach catalog.Reach) bool {
+func MayUnlistenUnseen(r *sqltext.Report, reach *catalog.Reach) bool {
 	return reach.Does&(catalog.Unlistens|catalog.Opaque) != 0 ||
 		r != nil && slices.ContainsFunc(r.Channels, func(c sqltext.Channel) bool { return c.Unlisten && !state.ASCII(c.Name) })
 }

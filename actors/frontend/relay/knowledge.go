@@ -131,7 +131,7 @@ func (l *Lease) suspectUnjudged() {
 	calls := sqltext.Report{Functions: l.Unjudged.Functions}
 	// A guess is no reason to take a value that a standby has reloaded for the client's own.
 	mayChangeSettings := l.MayChangeSettings
-	l.NoteEffects(&calls, catalog.Reach{Does: catalog.Opaque, Guesses: catalogWatch.Guesses()})
+	l.NoteEffects(&calls, &catalog.Reach{Does: catalog.Opaque, Guesses: catalogWatch.Guesses()})
 	l.MayChangeSettings = mayChangeSettings
 	l.Unjudged = unjudgedCode{}
 }

@@ -20,12 +20,12 @@ func (r *Pass) mayReadForeignSequenceValue() bool {
 	if r.Reach.Does&catalog.ReadsSequences == 0 || !r.HasForeignSequenceValues() {
 		return false
 	}
-	r.noteSequenceUse(sqltext.Facts{}, catalog.Reach{Does: catalog.ReadsSequences})
+	r.noteSequenceUse(sqltext.Facts{}, &catalog.Reach{Does: catalog.ReadsSequences})
 	return true
 }
 
 // noteSequenceUse notes a statement that is being sent and may call nextval(), currval() or lastval().
-func (l *Lease) noteSequenceUse(facts sqltext.Facts, reach catalog.Reach) {
+func (l *Lease) noteSequenceUse(facts sqltext.Facts, reach *catalog.Reach) {
 	readsValue := reach.Does&catalog.ReadsSequences != 0
 	definesReader := facts.Is(sqltext.Defines) && facts.May(sqltext.Sequences)
 	if (readsValue || definesReader) && l.Route.Catalog != nil {

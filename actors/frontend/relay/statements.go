@@ -233,7 +233,7 @@ func (r *Pass) editClose(m request.Message, name []byte) *pgerr.Error {
 	case r.nameIsUncertain():
 		return r.errorIfTrackIsLost()
 	case r.mayBeSQLStatement(name):
-		r.NoteEffects(&sqltext.Report{Does: sqltext.Frees}, catalog.Reach{})
+		r.NoteEffects(&sqltext.Report{Does: sqltext.Frees}, &catalog.Reach{})
 		return nil
 	}
 	r.BeginEdit()

@@ -62,6 +62,6 @@ func (r *Pass) continueValueSearch() *pgerr.Error {
 	if !search.found || !search.isQuery {
 		return nil
 	}
-	r.noteSequenceUse(sqltext.Facts{}, catalog.Reach{Does: catalog.ReadsSequences})
+	r.noteSequenceUse(sqltext.Facts{}, &catalog.Reach{Does: catalog.ReadsSequences})
 	return pgerr.NumbersNotKept()
 }

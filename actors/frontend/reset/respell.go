@@ -43,7 +43,7 @@ func (s *Redirection) AtRest() *relay.OwnQuery {
 	if !l.InTransaction() {
 		statements = slices.Insert(statements, 0, ownsql.ReadCommitted)
 		if l.Mode != shared.Session {
-			l.NoteEffects(&sqltext.Report{Does: sqltext.Sets, Names: names}, catalog.Reach{})
+			l.NoteEffects(&sqltext.Report{Does: sqltext.Sets, Names: names}, &catalog.Reach{})
 		}
 	}
 	q := l.QueryAfterAnswer(statements...)
