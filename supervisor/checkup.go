@@ -96,9 +96,13 @@ func Checkup(ctx context.Context, cfg *config.Config, out io.Writer) (isSound bo
 			isSound = false
 		}
 	}
-	tooSmall := aboutCapacity(cfg, visits)
+	rooms := roomOfServers(visits)
+	tooSmall := aboutCapacity(cfg, rooms)
 	for _, warning := range tooSmall {
 		say(out, "%s", warning)
+	}
+	if proposal := proposeFleetLimit(cfg.Fleet, rooms); proposal != "" {
+		say(out, "fleet: %s", proposal)
 	}
 	if failed > 0 {
 		unfit = fmt.Errorf("%d of %d logins failed", failed, len(visits))

@@ -12,12 +12,17 @@ import (
 // (docs/sizing.md).
 const ownConnections = 7
 
-// aboutCapacity returns a warning for each server that has room for fewer connections than the settings may open.
-func aboutCapacity(cfg *config.Config, visits []*visit) (warnings []string) {
-	members := 1
-	if cfg.Fleet != nil {
-		members = cfg.Fleet.Size
-	}
+// serverRoom is what one server has room for.
+type serverRoom struct {
+	// hosts has its names in the settings. A limit for each server applies to each of them separately.
+	hosts                    []string
+	maxConnections, reserved int
+}
+
+func (r serverRoom) usable() int { return r.maxConnections - r.reserved }
+
+// roomOfServers has each server once, if it has told its max_connections.
+func roomOfServers(visits []*visit) (rooms []serverRoom) {
 	checked := map[string]bool{}
 	for _, v := range visits {
 		if v.settings.maxConnections == 0 || checked[v.host] {
@@ -27,20 +32,58 @@ func aboutCapacity(cfg *config.Config, visits []*visit) (warnings []string) {
 		for _, host := range hosts {
 			checked[host] = true
 		}
-		pooled := pooledConnections(cfg, hosts)
-		room := v.settings.maxConnections - v.settings.reservedConnections
-		if members*(pooled+ownConnections) <= room {
-			continue
+		rooms = append(rooms, serverRoom{hosts, v.settings.maxConnections, v.settings.reservedConnections})
+	}
+	return rooms
+}
+
+// aboutCapacity returns a warning for each server that has room for fewer connections than the settings may open.
+func aboutCapacity(cfg *config.Config, rooms []serverRoom) (warnings []string) {
+	for _, room := range rooms {
+		if needed, explanation := neededConnections(cfg, room.hosts); needed > room.usable() {
+			warnings = append(warnings, fmt.Sprintf("%s: warning: max_connections is %d, of which %d are reserved, but %s, or raise max_connections (docs/sizing.md)",
+				room.hosts[0], room.maxConnections, room.reserved, explanation))
 		}
-		who := "Fencepost"
-		if members > 1 {
-			who = fmt.Sprintf("each of %d members", members)
-		}
-		warnings = append(warnings, fmt.Sprintf("%s: warning: max_connections is %d, of which %d are reserved, but %s may open %d pooled connections and %d others. "+
-			"Lower the pool sizes, set max_server_connections, or raise max_connections (docs/sizing.md)",
-			v.host, v.settings.maxConnections, v.settings.reservedConnections, who, pooled, ownConnections))
 	}
 	return warnings
+}
+
+// neededConnections is how many connections all members may open to a server. The explanation has the sum, and how to lower it.
+func neededConnections(cfg *config.Config, hosts []string) (needed int, explanation string) {
+	const ofPools = "%s may open %d pooled connections and %d others. Lower the pool sizes, set %s"
+	pooled := pooledConnections(cfg, hosts)
+	if cfg.Fleet == nil {
+		return pooled + ownConnections, fmt.Sprintf(ofPools, "Fencepost", pooled, ownConnections, "max_server_connections")
+	}
+	members := cfg.Fleet.Size
+	others := members * ownConnections
+	if limit := len(hosts) * cfg.Fleet.MaxServerConnections; limit > 0 {
+		ofFleet := min(members*pooled, limit)
+		return ofFleet + others, fmt.Sprintf("the fleet may open %d pooled connections and %d others. Lower fleet_max_server_connections", ofFleet, others)
+	}
+	who := "Fencepost"
+	if members > 1 {
+		who = fmt.Sprintf("each of %d members", members)
+	}
+	return members*pooled + others, fmt.Sprintf(ofPools, who, pooled, ownConnections, "fleet_max_server_connections")
+}
+
+// proposeFleetLimit names the highest fleet_max_server_connections that fits all servers. It returns "" if the setting fits already, or
+// if no value would give each member a connection.
+func proposeFleetLimit(fleet *config.Fleet, rooms []serverRoom) string {
+	if fleet == nil || len(rooms) == 0 {
+		return ""
+	}
+	processes := fleet.Size + 1 // An old and a new process can run together during a restart.
+	limitFor := func(r serverRoom) int { return (r.usable() - processes*ownConnections) / len(r.hosts) }
+	smallest := slices.MinFunc(rooms, func(a, b serverRoom) int { return cmp.Compare(limitFor(a), limitFor(b)) })
+	limit := limitFor(smallest)
+	fitsAlready := fleet.MaxServerConnections > 0 && fleet.MaxServerConnections <= limit
+	if fitsAlready || limit < processes {
+		return ""
+	}
+	return fmt.Sprintf("max_connections = %d at %s has room for fleet_max_server_connections = %d with up to %d members. "+
+		"Subtract what other programs need (docs/sizing.md)", smallest.maxConnections, smallest.hosts[0], limit, processes)
 }
 
 // hostsOfServer returns the hosts of the settings that lead to the server of this visit, such as a name and an address.

@@ -45,6 +45,36 @@ func TestCheckComparesPoolsWithMaxConnections(t *testing.T) {
 	}
 }
 
+func TestCheckProposesTheFleetsLimit(t *testing.T) {
+	t.Parallel()
+	l := BareLab(t)
+	var room int
+	Must(t, l.Node.QueryRow(t.Context(), "SELECT current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int", &room))
+	fitting := room - 4*7
+	proposal := fmt.Sprintf("has room for fleet_max_server_connections = %d with up to 4 members", fitting)
+	for limit, warning := range map[int]string{
+		0:           "set fleet_max_server_connections",
+		fitting:     "",
+		fitting + 7: "",
+		fitting + 8: fmt.Sprintf("the fleet may open %d pooled connections and 21 others. Lower fleet_max_server_connections", fitting+8),
+	} {
+		f, err := product.Lay(product.Config{Dir: t.TempDir(), Settings: product.Settings{
+			"fencepost": {"default_pool_size": 50000, "max_client_conn": 1000000},
+			"fleet":     {"name": "f", "bind": "127.0.0.1:7946", "join": []string{"127.0.0.1:7947"}, "fleet_size": 3, "fleet_max_server_connections": limit},
+			"shards":    {"main": product.Section{"hosts": []string{l.Node.Addr()}}},
+			"databases": {l.DB: product.Section{"shard": "main"}},
+			"users":     {AppUser: product.Section{"password": AppPassword}},
+		}})
+		Must(t, err)
+		out, err := exec.Command(try.Get(Program()), "check", "--connect", "-c", f.File).CombinedOutput()
+		what := fmt.Sprintf("a limit of %d: %s", limit, out)
+		Must(t, err, what)
+		Same(t, what+"proposes", strings.Contains(string(out), proposal), limit != fitting)
+		Same(t, what+"warns", strings.Contains(string(out), "warning: max_connections is"), warning != "")
+		Mentions(t, what, string(out), warning)
+	}
+}
+
 func TestCheckAddsUpThePoolsOfOneServerUnderTwoNames(t *testing.T) {
 	t.Parallel()
 	b := LayBouncer(t, BareLab(t), PlainINI+"default_pool_size = 50000\nmax_client_conn = 1000000\n"+
