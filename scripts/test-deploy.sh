@@ -32,6 +32,10 @@ done
 [ "$(setting fleet_size --set "$limited,replicas=5")" = 5 ]
 [ "$(setting fleet_size --set "$limited"$'\nfleet_size = 8,autoscaling.enabled=true')" = 8 ]
 ! render --set "$limited,autoscaling.enabled=true" &>/dev/null || fail "an autoscaler may exceed the fleet's limit"
+shared=fleetMaxServerConnections=200
+[ "$(setting fleet_max_server_connections --set $shared,autoscaling.enabled=true)" = 200 ]
+[ "$(setting fleet_max_server_connections --set "$shared,fleet=fleet_max_server_connections = 90")" = 90 ]
+[ "$(pods --set $shared)" = "$(pods --set $shared,replicas=5)" ] || fail "replicas restarts pods that share a limit"
 ! render --set replicas=9,autoscaling.enabled=true &>/dev/null || fail "an autoscaler's minimum may exceed its maximum"
 render --set 'source.kind=patroni,source.cluster=a,source.namespace=db,podLabels.a=b,env[0].name=A,env[0].value=b' >$lab/with-patroni.yaml
 awk -v to=$lab/values- '/^```/ { on = $0 == "```yaml"; n += on; next } on { print >(to n) }' docs/containers.md

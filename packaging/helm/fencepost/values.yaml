@@ -5,6 +5,9 @@ autoscaling:
   maxReplicas: 8
   cpu: 500m # the average use of a pod at which pods are added
 
+# The most connections from the pools of all pods to each server (fleet_max_server_connections). 0 is no limit.
+fleetMaxServerConnections: 0
+
 # Build it from packaging/Containerfile and push it to your registry.
 image: localhost/fencepost:latest
 imagePullSecrets: []

@@ -96,7 +96,8 @@ peer_id = "ordinal"
 bind = "env:FLEET_BIND"
 join = ["{{ .Release.Name }}-fleet:7946"]
 secret_key = "file:/secrets/fleet-key"
-{{- include "fencepost.unlessSet" (dict "text" .Values.fleet "settings" (dict "fleet_size" (max 1 .Values.replicas))) }}
+{{- $sizes := dict "fleet_size" (max 1 .Values.replicas) "fleet_max_server_connections" .Values.fleetMaxServerConnections }}
+{{- include "fencepost.unlessSet" (dict "text" .Values.fleet "settings" $sizes) }}
 {{ .Values.fleet }}
 [shards.main]
 {{- if (.Values.source).kind }}

@@ -1,6 +1,6 @@
 {{- if (.Values.autoscaling).enabled }}
 {{- if include "fencepost.needsExactSize" . }}
-  {{- fail "an autoscaler would exceed fleet_max_db_connections: set max_db_connections for each pod instead" }}
+  {{- fail "an autoscaler would exceed fleet_max_db_connections: set fleetMaxServerConnections instead" }}
 {{- end }}
 {{- if lt (int .Values.autoscaling.maxReplicas) (int .Values.replicas) }}
   {{- fail "autoscaling.maxReplicas must be set, and at least as high as replicas" }}
