@@ -144,6 +144,9 @@ func TestFloodOfCancels(t *testing.T) {
 				t.Errorf("reachable %v: of %d cancels %d are over, and %d more than once", reachable, flood, once, more)
 			}
 		}
+		if refused := proxies[0].counter("fleet_cancels_total", "refused"); refused != 2*3*maxCancels {
+			t.Errorf("%v cancels count as refused", refused)
+		}
 		n.split()
 		eventually(t, 30*time.Second, "whole again", func() bool { return whole(proxies) })
 		var done atomic.Bool

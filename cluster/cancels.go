@@ -108,6 +108,7 @@ func (f *fleet) sendCancel(now time.Time, to *member, cancel CancelFor, done fun
 	answered := make(chan struct{})
 	outgoing := &message{kind: cancelMessage, request: id, peerID: cancel.PeerID, key: slices.Clone(cancel.Key)}
 	if to.cancels >= maxCancels || !f.sendWithRetry(to, outgoing, answered) {
+		f.counts.cancelsRefused++
 		f.counts.dropped++
 		done()
 		return
@@ -125,8 +126,13 @@ func (f *fleet) sendCancel(now time.Time, to *member, cancel CancelFor, done fun
 // cancelArrived gives a cancel to the process's own; it is never passed on.
 func (f *fleet) cancelArrived(ctx actor.Context, now time.Time, from *member, l *message) {
 	e := &servedRequest{from: from, request: l.request, deadline: now.Add(CancelWait), cancel: true}
-	if !f.meta.hasIssued(l.peerID) || f.attached.Cancels == nil || len(f.served) >= maxServed {
+	if !f.meta.hasIssued(l.peerID) || f.attached.Cancels == nil {
 		f.counts.cancelsUnknown++
+		f.respond(e, &OperationDone{})
+		return
+	}
+	if len(f.served) >= maxServed {
+		f.counts.cancelsRefused++
 		f.respond(e, &OperationDone{})
 		return
 	}

@@ -187,7 +187,8 @@ func compareRows(a, b EvidenceRow) int {
 type counts struct {
 	packets, messages, states, records, news, rejected, skipped, failed, forged uint64
 	untold, direct, dropped, replayed, misdirected, undelivered                 uint64
-	cancelsSent, cancelsReceived, cancelsUnknown, requests, late                uint64
+	cancelsSent, cancelsReceived, cancelsRefused, cancelsUnknown                uint64
+	requests, late                                                              uint64
 	joins, joined                                                               uint64
 }
 
@@ -225,7 +226,10 @@ func (f *fleet) families() []metrics.Family {
 	if f.ready {
 		ready = 1
 	}
+	demand, share := f.shareFamilies()
 	return []metrics.Family{
+		demand,
+		share,
 		members,
 		one("fleet_missing_members", "Members that do not answer and may still be writing.", metrics.Gauge, float64(states[Dead]+unknown)),
 		one("fleet_size", "Members that a starting process expects (fleet_size).", metrics.Gauge, float64(f.cfg.Size)),
@@ -240,8 +244,8 @@ func (f *fleet) families() []metrics.Family {
 			"unreadable": c.skipped, "rejected": c.rejected, "bug": c.failed, "forged": c.forged, "replayed": c.replayed,
 			"misdirected": c.misdirected, "flood": f.store.dropped.Load(), "send_queue_full": c.dropped, "unreachable": c.undelivered,
 			"not_an_address": c.untold, "late_answer": c.late}),
-		many("fleet_cancels_total", "Cancel requests forwarded between members: sent, received or unknown (usually, no member has the request's key). The count of refused is always 0.", "what", map[string]uint64{
-			"sent": c.cancelsSent, "received": c.cancelsReceived, "refused": 0, "unknown": c.cancelsUnknown}),
+		many("fleet_cancels_total", "Cancel requests forwarded between members: sent, received, refused (too many are under way) or unknown (usually, no member has the request's key).", "what", map[string]uint64{
+			"sent": c.cancelsSent, "received": c.cancelsReceived, "refused": c.cancelsRefused, "unknown": c.cancelsUnknown}),
 		one("fleet_direct_messages_total", "Messages sent directly to a member, rather than passed on from member to member. Urgent messages are sent this way. So are messages to a member that seems to be down, because the network may be broken in one direction only.", metrics.Counter, float64(c.direct)),
 		one("fleet_requests_total", "Requests received from other members, for example to run a console command that applies to the whole fleet.", metrics.Counter, float64(c.requests)),
 		many("fleet_joins_total", "Attempts to contact another member in order to join the fleet: reached or failed.", "outcome", map[string]uint64{"reached": c.joined, "failed": c.joins - c.joined}),

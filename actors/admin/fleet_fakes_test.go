@@ -157,9 +157,11 @@ func description(now time.Time) cluster.Description {
 	boot := func(n byte) string { return evidence.Boot{15: n}.String() }
 	return cluster.Description{Name: "prod", Ready: true, Joined: true, Open: true, Size: 4, Alive: 2,
 		Members: []cluster.MemberRow{
-			{Member: "a", Self: true, Address: "10.0.1.1:7946", Version: "0.1.0", Boot: boot(1), PeerID: 1, LastHeard: now, Clients: 6, Servers: 4},
+			{Member: "a", Self: true, Address: "10.0.1.1:7946", Version: "0.1.0", Boot: boot(1), PeerID: 1, LastHeard: now, Clients: 6, Servers: 4,
+				Shares: []cluster.ShareRow{{Server: "10.0.0.1:5433", Demand: 3, Share: 11}, {Server: "10.0.0.2:5433", Demand: 2, Share: 2}}},
 			{Member: "b", Address: "10.0.1.2:7946", Version: "0.2.0", Boot: boot(2), PeerID: 2, RoundTrip: 1234567, LastHeard: now.Add(-70 * time.Millisecond),
-				Clients: 8, Servers: 3, Draining: true, SettingsDiffer: true, Differs: []string{`shards.main.hosts: "x" here, "y" there`}},
+				Clients: 8, Servers: 3, Draining: true, SettingsDiffer: true, Differs: []string{`shards.main.hosts: "x" here, "y" there`},
+				Shares: []cluster.ShareRow{{Server: "10.0.0.1:5433", Demand: 1, Share: 9}, {Server: "10.0.0.2:5433", Demand: 25, Share: 18}}},
 			{Member: "c", Address: "10.0.1.3:7946", State: cluster.Dead, Version: "0.1.0", Boot: boot(3), LastHeard: now.Add(-time.Minute), SettingsDiffer: true},
 		},
 		Evidence: []cluster.EvidenceRow{

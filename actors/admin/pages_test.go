@@ -50,6 +50,9 @@ func TestPageHasTheConsolesFigures(t *testing.T) {
 				}
 			}
 		}
+		if !strings.Contains(body, `data-column="share"`) {
+			t.Error("the page shows no shares")
+		}
 		if compared < 60 || !strings.Contains(body, ">2.5 s<") {
 			t.Errorf("%d figures in %s", compared, body)
 		}

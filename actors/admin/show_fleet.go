@@ -2,6 +2,8 @@ package admin
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -23,12 +25,13 @@ func showFleet(x *execution) (*table, error) {
 
 // fleetTable has no rows if d is nil.
 func fleetTable(d *cluster.Description, settings *config.Fleet) *table {
-	t := &table{columns: "ssisssNiiqssiis", names: []string{"member", "address", "peer_id", "state", "version", "boot", "round_trip_ms",
-		"clients", "servers", "last_heard_ms", "draining", "problems", "alive", "fleet_size", "self"}}
+	t := &table{columns: "ssisssNiiqssiissii", names: []string{"member", "address", "peer_id", "state", "version", "boot", "round_trip_ms",
+		"clients", "servers", "last_heard_ms", "draining", "problems", "alive", "fleet_size", "self", "busiest_server", "demand", "share"}}
 	if d == nil {
 		return t
 	}
 	now := time.Now()
+	busiest := busiestServer(d.Members)
 	for i := range d.Members {
 		m := &d.Members[i]
 		var trip, heard any = null{}, null{}
@@ -42,10 +45,37 @@ func fleetTable(d *cluster.Description, settings *config.Fleet) *table {
 		if m.Self {
 			problems = append(problems, fleetProblems(d, settings)...)
 		}
+		demand, share := shareAt(m, busiest)
 		t.row(m.Member, m.Address, orNone(uint64(m.PeerID)), m.State.String(), m.Version, m.Boot, trip, m.Clients, m.Servers, heard,
-			yesNo(m.Draining), orNull(strings.Join(problems, "; ")), d.Alive, d.Size, yesNo(m.Self))
+			yesNo(m.Draining), orNull(strings.Join(problems, "; ")), d.Alive, d.Size, yesNo(m.Self), orNull(busiest), demand, share)
 	}
 	return t
+}
+
+// busiestServer is the one at which the members together want the most connections, or "" without fleet_max_server_connections. All rows
+// are about that server, so that their shares can be compared and added up.
+func busiestServer(members []cluster.MemberRow) (busiest string) {
+	demands := map[string]int{}
+	for i := range members {
+		for _, s := range members[i].Shares {
+			demands[s.Server] += s.Demand
+		}
+	}
+	for _, server := range slices.Sorted(maps.Keys(demands)) {
+		if busiest == "" || demands[server] > demands[busiest] {
+			busiest = server
+		}
+	}
+	return busiest
+}
+
+func shareAt(m *cluster.MemberRow, server string) (demand, share any) {
+	for _, s := range m.Shares {
+		if s.Server == server {
+			return s.Demand, s.Share
+		}
+	}
+	return null{}, null{}
 }
 
 func memberProblems(m *cluster.MemberRow) []string {
