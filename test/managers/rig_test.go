@@ -21,6 +21,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/prometheus/procfs"
 
 	"fencepost/soak/rig/pgcluster"
 	"fencepost/soak/rig/poll"
@@ -74,10 +75,8 @@ func newRig(t *testing.T) *rig {
 	r := &rig{T: t, as: get(program.ServerAccount()), program: product.Prebuilt()}
 	r.dir = get(program.Folder(os.TempDir(), "managers", r.as))
 	r.program = r.write("fencepost", "%s", get(os.ReadFile(r.program))) // where the servers' account can run it
-	t.Cleanup(func() {                                                  // managers detach their servers
-		for _, file := range append(get(filepath.Glob(r.dir+"/*/postmaster.pid")), get(filepath.Glob(r.dir+"/*/*/postmaster.pid"))...) {
-			signal(filepath.Dir(file), syscall.SIGQUIT, syscall.SIGCONT)
-		}
+	t.Cleanup(func() {
+		r.endServers()
 		if t.Failed() {
 			t.Log("the logs are in", r.dir)
 		} else {
@@ -85,6 +84,32 @@ func newRig(t *testing.T) *rig {
 		}
 	})
 	return r
+}
+
+// endServers stops the servers that managers have detached. It then kills what is left, because a process whose postmaster was killed
+// has nobody else to end it.
+func (r *rig) endServers() {
+	for _, file := range append(get(filepath.Glob(r.dir+"/*/postmaster.pid")), get(filepath.Glob(r.dir+"/*/*/postmaster.pid"))...) {
+		signal(filepath.Dir(file), syscall.SIGQUIT, syscall.SIGCONT)
+	}
+	haveEnded := func() (bool, error) { return len(r.serverProcesses()) == 0, nil }
+	if poll.Within(context.Background(), 5*time.Second, 50*time.Millisecond, haveEnded) == nil {
+		return
+	}
+	for _, p := range r.serverProcesses() {
+		title, _ := p.CmdLine()
+		r.Log("killing a process that has outlived its server:", title)
+		_ = syscall.Kill(p.PID, syscall.SIGKILL) // It may have ended meanwhile.
+	}
+}
+
+// serverProcesses finds them by their working directory, which is a data directory of this rig.
+func (r *rig) serverProcesses() procfs.Procs {
+	return slices.DeleteFunc(get(procfs.AllProcs()), func(p procfs.Proc) bool {
+		name, _ := p.Comm()
+		dir, _ := p.Cwd()
+		return name != "postgres" || !strings.HasPrefix(dir, r.dir+"/")
+	})
 }
 
 // signal signals the postmaster of a data directory, if that runs.
