@@ -45,11 +45,12 @@ func (all runs) find(server Server) (found run, ok bool) {
 	return all[index], true
 }
 
-// noteEnded takes a stream that has just ended. A primary sends only WAL that it has flushed. The stream came from the last run if
-// that one, and no other, has answered since the stream began.
+// noteEnded takes a stream that has just ended. A primary sends only WAL that it has flushed. All of it came from its source if
+// that run, and no other, has answered since the stream began.
 func (all runs) noteEnded(s Stream) {
 	first := slices.IndexFunc(all, func(r run) bool { return !r.lastAsked.Before(s.Since) })
-	if first >= 0 && first == len(all)-1 && s.hasBroughtWAL() {
+	isOnlyRun := first >= 0 && first == len(all)-1
+	if isOnlyRun && s.Source == all[first].server && s.hasBroughtWAL() {
 		all[first].flushed = max(all[first].flushed, s.To)
 	}
 }

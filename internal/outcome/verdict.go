@@ -164,7 +164,7 @@ func (c *Case) doubtAboutWAL(f Findings, t Testimony) string {
 		return "the new primary does not show where its recovery ended"
 	case f.Server.Timeline != c.Server.Timeline+1:
 		return "there was more than one promotion"
-	case t.HasForked, t.SawRival, !wasStreamed:
+	case t.HasForked, t.SawRival, !wasStreamed, stream.Source != c.Server:
 		return "the new primary was not seen to receive this part of the WAL from the lost one"
 	}
 	return ""

@@ -18,6 +18,7 @@ func TestScripts(t *testing.T) {
 				return playClient(command, lines)
 			}
 			p := failoverPlayer{clock: script.Clock{Now: script.Start}}
+			p.begin()
 			return p.clock.Lines(command, lines, 10*time.Millisecond, p.play)
 		}
 	})
@@ -31,6 +32,14 @@ type failoverPlayer struct {
 	present Server
 }
 
+// begin shows the primary at position 50, with one WAL sender.
+func (p *failoverPlayer) begin() {
+	o := role.Observation{Host: "a", Verdict: role.Writable, Started: time.UnixMicro(1), Timeline: 1}
+	o.PrimarySenders = 1
+	o.Flushed = 50
+	p.witness.Probed(o, false)
+}
+
 func number(w *script.Words, key string, without uint64) uint64 {
 	n, err := strconv.ParseUint(w.Text(key, strconv.FormatUint(without, 10)), 10, 64)
 	if err != nil {
@@ -42,7 +51,8 @@ func number(w *script.Words, key string, without uint64) uint64 {
 func (p *failoverPlayer) play(w *script.Words) []string {
 	switch w.Verb {
 	case "standby":
-		o := p.probe(w, "b", 2)
+		o := p.probe(w, role.Host(w.Text("host", "b")), 2)
+		o.Senders = script.Number(w, "senders", 0)
 		o.Verdict = role.InRecovery
 		o.Timeline = uint32(number(w, "timeline", 1))
 		o.LSN = number(w, "at", 0)
@@ -76,7 +86,8 @@ func (p *failoverPlayer) writes(w *script.Words, o role.Observation, timeline ui
 	o.Verdict = role.Writable
 	o.Timeline = uint32(number(w, "timeline", timeline))
 	o.Recovered = number(w, "end", 0)
-	o.Flushed = number(w, "flushed", 0)
+	o.Flushed = number(w, "flushed", 50)
+	o.PrimarySenders = script.Number(w, "senders", 1)
 	o.SystemID = number(w, "cluster", 0)
 	p.present = serverOf(o)
 	if !w.Has("unseen") {

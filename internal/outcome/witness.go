@@ -16,6 +16,8 @@ const maxUnwatched = 2 * time.Second
 type Witness struct {
 	hosts map[role.Host]*watchedHost
 	runs  runs
+	// primary is the last answer of a server out of recovery.
+	primary role.Observation
 }
 
 type watchedHost struct {
@@ -24,6 +26,8 @@ type watchedHost struct {
 	// receiver is the process of the last WAL receiver, and stream is what that has brought.
 	receiver uint32
 	stream   Stream
+	// reconnected is when that receiver was first seen. It is zero if the host's first answer has shown it.
+	reconnected time.Time
 	// earlier is the last stream before that which has brought WAL, if the standby had replayed all of it. From PostgreSQL 19 on, a
 	// receiver shows while it only tries to connect, as it does after its primary's death.
 	earlier   Stream
@@ -39,6 +43,8 @@ type Stream struct {
 	// Since is when that connection was first seen, and From is how far the standby had come by then.
 	Since    time.Time
 	From, To uint64
+	// Source is the primary whose WAL it carries, or zero while that is not known.
+	Source Server
 }
 
 func (s Stream) hasBroughtWAL() bool { return s.To > s.From }
@@ -72,6 +78,9 @@ func (w *Witness) Probed(o role.Observation, hasForked bool) {
 	hasJustEnded := sameConnection && before.Receiver != 0 && o.Answered.Sub(before.Asked) <= maxUnwatched
 
 	if o.Verdict.OutOfRecovery() {
+		w.traceBusyStreams(h.lastAsPrimary, o)
+		w.traceIdleStreams(o)
+		w.primary = o
 		h.lastAsPrimary = o
 		w.runs.note(o)
 		if sameConnection {
@@ -99,6 +108,11 @@ func (w *Witness) Probed(o role.Observation, hasForked bool) {
 		}
 		h.receiver = o.Receiver
 		h.stream = Stream{Since: o.Answered, From: o.LSN, To: o.LSN}
+		if before.Answered.IsZero() {
+			w.recountIdleStreams()
+		} else {
+			h.reconnected = o.Answered
+		}
 	case o.Receiver != 0, hasJustEnded:
 		h.stream.To = o.LSN
 	}

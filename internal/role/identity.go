@@ -151,6 +151,8 @@ type Writing struct {
 	SynchronousOnRequest bool
 	// NoSenders is set if the server has said that no standby or backup tool replicates from it.
 	NoSenders bool
+	// PrimarySenders is how many WAL senders it has, or 0 if that is not known.
+	PrimarySenders int
 	// Quorum is nil unless Synchronous is set and the query was ProbeQuery.
 	Quorum *Quorum
 }
@@ -224,6 +226,9 @@ func (p *identityParser) wal(id *Identity) {
 	}
 	id.Flushed = p.lsn(colFlushed, false)
 	id.NoSenders = p.text(colPrimarySenders, false) == "0"
+	if !id.NoSenders {
+		id.PrimarySenders = int(p.number(colPrimarySenders, 10, 31, false))
+	}
 	id.Ended = p.number(colEnded, 10, 64, false)
 	id.SynchronousOnRequest = p.text(colSynchronous, true) == "on request"
 	id.Synchronous = !id.SynchronousOnRequest && p.word(colSynchronous, "f", "t")

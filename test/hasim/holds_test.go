@@ -31,6 +31,8 @@ func (s *server) show() {
 	if s.w.withHolds {
 		id.Ended = 1 + s.wal.head.commits
 		id.Disconnected = id.Receiver == 0
+	}
+	if s.w.resolves {
 		id.Senders = s.senders()
 	}
 	if s.w.confirmsByWAL() && s.wal.run != nil {

@@ -217,7 +217,7 @@ var wrongJudges = []struct {
 		}},
 	{"any WAL receiver will do", "commits, unseen restart", 13, "the answering primary",
 		func(c outcome.Case, f outcome.Findings, t outcome.Testimony) outcome.Verdict {
-			t.Stream = outcome.Stream{To: f.Server.RecoveryEnd}
+			t.Stream = outcome.Stream{To: f.Server.RecoveryEnd, Source: c.Server}
 			return outcome.Decide(c, f, t)
 		}},
 	{"a visible commit is replicated", "commits, lost connections", 5, "no synchronous standby has it",
