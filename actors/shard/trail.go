@@ -5,7 +5,6 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"fencepost/actors/monitor"
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/trail"
 )
@@ -22,10 +21,6 @@ func tellTrail(a *decider, now time.Time) {
 		switch e := e.(type) {
 		case trail.LeftBehind:
 			a.logTransition(now, zerolog.WarnLevel, "left behind", e.Host, e.Why)
-			if e.LaterTimeline {
-				// The primary's address may have moved to the promoted server, which only a new connection can show.
-				a.monitors.reconnect(a.ctx, a.election.View().Elected, &monitor.Reconnect{Before: now})
-			}
 		case trail.Follows:
 			a.logTransition(now, zerolog.InfoLevel, "follows", e.Host, "it replays the primary's WAL again")
 		case trail.Tail:

@@ -110,6 +110,8 @@ func TestPastHistoriesWithHandovers(t *testing.T) {
 		{seed: 96003684},                        // a reload replaced a shard whose state file had not answered yet
 		{seed: 96003823},                        // the source names the primary by its new address
 		{seed: 96004619},                        // a grant crosses a reload
+		{seed: 97000015},                        // a standby of an unlisted clone was promoted, and the clone's commit passed for the client's
+		{seed: 97003451},                        // standbys that were left behind went on to a later timeline, and nobody dialled the primary's address
 	} {
 		past.resolves = resolvesByDefault(past.seed)
 		past.withHolds = past.resolves

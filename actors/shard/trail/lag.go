@@ -30,8 +30,6 @@ type Lag struct {
 type LeftBehind struct {
 	Host role.Host
 	Why  string
-	// LaterTimeline is set if the standby follows a promoted server. It may be the primary that is left behind, then.
-	LaterTimeline bool
 }
 
 // Follows says that a standby that was LeftBehind is so no longer.
@@ -122,8 +120,18 @@ func (t *Trail) heardStandby(o role.Observation) {
 		s.astray = o.Asked
 	case !s.told && t.line.last.Asked.Sub(s.astray) >= grace:
 		s.told = true
-		t.news = append(t.news, LeftBehind{Host: o.Host, Why: why, LaterTimeline: o.Timeline > t.line.last.Timeline})
+		t.news = append(t.news, LeftBehind{Host: o.Host, Why: why})
 	}
+}
+
+// OvertakenSince reports whether a standby that is LeftBehind is on a later timeline than the primary, and since when it is astray.
+// It may be the primary that is left behind, then.
+func (t *Trail) OvertakenSince(h role.Host) (since time.Time, isOvertaken bool) {
+	s := t.standby(h)
+	if s == nil || !s.told {
+		return time.Time{}, false
+	}
+	return s.astray, s.last.Timeline > t.line.last.Timeline
 }
 
 // noteOutcomes keeps which of the line's transactions a standby has. In another history the same IDs mean other transactions.
