@@ -49,7 +49,7 @@ type listed struct {
 // StillWaits implements quick.Waiter.
 func (w listed) StillWaits() bool { return w.co.Queued() && w.co.at == w.at && w.co.Turn == w.turn }
 
-func (hp *hostPool) quickPool() *quickPool { return &hp.budgets[ofPool].quick }
+func (hp *hostPool) quickPool() *quickPool { return &hp.whole.quick }
 
 // tickCongestion notices the beginning of a congestion, and waiters whose standing has improved.
 func (hp *hostPool) tickCongestion() {
@@ -157,7 +157,7 @@ func (hp *hostPool) hasRoom() bool {
 	if hp.machine.Waiting() > 0 || hp.sibling.other((*sibling).lacks) {
 		return false
 	}
-	return hp.machine.Free() > 0 || hp.budgets[ofPool].Used() < hp.lane.spec.Size
+	return hp.machine.Free() > 0 || hp.seat.PoolUsed() < hp.lane.spec.Size
 }
 
 // kindOf reads a waiter's request, once for each checkout.

@@ -214,6 +214,7 @@ func (e *entry) opened() {
 	l.reportTo(e.shard, connected)
 	hp.refusal, hp.rejected = nil, false
 	hp.noteLogin(nil)
+	hp.seat.LoginEnded(true)
 	if l.shares {
 		hp.sibling.of.logins.Add(1)
 	}
@@ -343,7 +344,11 @@ func (e *entry) dialFailed(m *backend.DialFailed) {
 		hp.noteLogin(m.Cause)
 		hp.quickPool().extras.noteFailedLogin(l.now(), !e.slot.IsExtra() && pgerr.OutOfResources(m.Err.Code))
 	}
-	hp.step(pool.DialFailed{Slot: e.slot, Answer: hp.answer(m)})
+	answer := hp.answer(m)
+	if e.noteFailedLogin(m.Cause) {
+		answer = pool.Crowded
+	}
+	hp.step(pool.DialFailed{Slot: e.slot, Answer: answer})
 	if hp.machine.Refuses(l.now()) {
 		if hp.missing() || l.params.doubted.Load() {
 			l.params.forget()

@@ -1,7 +1,6 @@
 package lane
 
 import (
-	"slices"
 	"sync"
 	"time"
 
@@ -88,7 +87,7 @@ func (o *overtaking) serveExtras() {
 // openExtra opens one if pool_size is used up and all other limits have room, and reports whether it has.
 func (hp *hostPool) openExtra() bool {
 	l := hp.lane
-	isFull := hp.machine.Count(pool.Dialling) == 0 && hp.budgets[ofPool].Used() >= l.spec.Size
+	isFull := hp.machine.Count(pool.Dialling) == 0 && hp.seat.PoolUsed() >= l.spec.Size
 	mayOpen := isFull && !l.draining && !l.deps.Room.Reserved(hp.login())
 	if !mayOpen || !hp.acquireExtra() {
 		return false
@@ -106,11 +105,9 @@ func (hp *hostPool) acquireExtra() bool {
 	if !hp.quickPool().extras.acquire(l.now(), l.spec.Quick) {
 		return false
 	}
-	for i, budget := range hp.serverBudgets() {
-		if !budget.acquireUnlessLast() {
-			hp.releaseExtra(hp.serverBudgets()[:i])
-			return false
-		}
+	if !hp.seat.AcquireBeyond() {
+		hp.quickPool().extras.release()
+		return false
 	}
 	hp.extraPermits++
 	return true
@@ -118,14 +115,8 @@ func (hp *hostPool) acquireExtra() bool {
 
 func (hp *hostPool) returnExtra() {
 	hp.extraPermits--
-	hp.releaseExtra(hp.serverBudgets())
-}
-
-func (hp *hostPool) releaseExtra(taken []*Budget) {
 	hp.quickPool().extras.release()
-	for _, budget := range taken {
-		hp.lane.offerPermit(budget.release())
-	}
+	hp.seat.ReleaseBeyond()
 }
 
 // yieldExtras has the extra connections closed if their places are needed, or quick_pool_size has been lowered.
@@ -134,8 +125,7 @@ func (hp *hostPool) yieldExtras() {
 		return
 	}
 	l := hp.lane
-	isInTheWay := slices.ContainsFunc(hp.serverBudgets(), (*Budget).isContended)
-	if !isInTheWay && !hp.quickPool().extras.mustYield(l.now(), l.spec.Quick) {
+	if !hp.seat.IsContended() && !hp.quickPool().extras.mustYield(l.now(), l.spec.Quick) {
 		return
 	}
 	var extras []*pool.Slot

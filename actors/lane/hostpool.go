@@ -5,8 +5,10 @@ import (
 	"time"
 
 	"fencepost/actors/backend"
+	"fencepost/actors/lane/permits"
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/cacheline"
+	"fencepost/internal/mono"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/room"
 )
@@ -18,13 +20,14 @@ type hostPool struct {
 	lane    *Lane
 	host    string
 	machine *pool.Machine
-	budgets budgetSet
-	sibling *sibling // nil unless the lane shares
+	seat    *permits.Seat // nil without a host
+	whole   *wholePool    // likewise
+	sibling *sibling      // nil unless the lane shares
 
-	permits  int           // held of each budget
-	hungry   bool          // one of them has been asked for more, and remembers it
-	since    time.Time     // from when it is hungry without any permit
-	owes     bool          // a starved lane has asked, see yieldPermit
+	permits     int          // that it holds
+	waitsWith   permits.Want // what its seat is known to wait with; zero makes it ask the ledger again
+	hungrySince mono.Time    // from when it has waited for a permit; 0 if it does not
+
 	asked    bool          // backends that come to rest may have to be closed, see rests
 	writers  bool          // its host is elected, or was, and what may write there was not superseded since
 	unfit    string        // why the last backend that was to be granted was not; "" after one was
@@ -86,7 +89,8 @@ func (l *Lane) hostPool(host string) *hostPool {
 	if l.shares {
 		hp.sibling = cacheline.New(sibling{hp: hp, lane: l.self})
 	}
-	hp.budgets = l.deps.Budgets.join(l.key, host, l.spec, l.self, hp.sibling)
+	hp.whole = l.deps.Budgets.join(hp)
+	hp.seat = l.deps.Budgets.Join(l.key.On(host), l.spec.permitSettings(), hp)
 	eachSibling(l, (*sibling).look)
 	hp.adoptControls()
 	return hp
@@ -129,7 +133,7 @@ func (hp *hostPool) run(effects []pool.Effect) {
 	}
 	hp.effects = hp.effects[:0]
 	hp.running = false
-	if hp.hungry {
+	if hp.hungrySince != 0 {
 		hp.forgo()
 	}
 }
@@ -274,8 +278,6 @@ func (hp *hostPool) drop() {
 	if l.shares {
 		hp.sibling.leave()
 	}
-	for _, b := range hp.budgets {
-		l.offerPermit(b.Leave(l.self))
-	}
-	l.deps.Budgets.forget(l.key, hp.host)
+	hp.seat.Leave()
+	l.deps.Budgets.leave(hp)
 }

@@ -58,14 +58,11 @@ func (l *Lane) reload(spec *PoolSpec) {
 	l.spec = spec
 	l.unplaced.step(pool.Configure{Config: l.limits("")})
 	for _, hp := range l.hostPools {
-		l.deps.Budgets.For(l.key, hp.host, spec)
-		for _, b := range hp.budgets {
-			l.offerPermit(b.spare())
-		}
+		hp.seat.Configure(spec.permitSettings())
 		hp.step(pool.Configure{Config: l.limits(hp.host)})
 		hp.retryLogins() // the credentials may be others
-		hp.shed()
 	}
+	l.yieldPermit()
 	if old.opensLike(spec) {
 		return
 	}
@@ -192,6 +189,7 @@ func (l *Lane) retireIfUnused() {
 func (l *Lane) stop() {
 	l.stopped = true
 	l.loop.StopTimer(&l.readsTimer)
+	l.loop.StopTimer(&l.yieldTimer)
 	l.loop.StopTimer(&l.timer)
 	if l.unplaced == nil { // it failed before it had started
 		return

@@ -19,9 +19,7 @@ func (e *entry) leavePool() {
 	e.endRun(false)
 	e.outside = true
 	e.hp.outside = append(e.hp.outside, e)
-	for _, budget := range e.hp.serverBudgets() {
-		budget.overdraw() // the machine is about to give back a permit of each budget
-	}
+	e.hp.seat.CountBeyond() // the machine is about to give back its permit
 	e.hp.step(pool.Lost{Slot: e.slot})
 }
 
@@ -32,13 +30,8 @@ func (hp *hostPool) forgetOutside(e *entry) {
 		return
 	}
 	hp.outside = slices.Delete(hp.outside, at, at+1)
-	for _, budget := range hp.serverBudgets() {
-		hp.lane.offerPermit(budget.release())
-	}
+	hp.seat.ReleaseBeyond()
 }
-
-// serverBudgets are all budgets but that of pool_size.
-func (hp *hostPool) serverBudgets() []*Budget { return hp.budgets[ofPool+1:] }
 
 // connections calls f for every backend of the pool, and for those outside it.
 func (hp *hostPool) connections(f func(*entry)) {

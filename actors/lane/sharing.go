@@ -32,7 +32,6 @@ type sibling struct {
 	incoming  atomic.Int64 // parcels that waiting does not account for yet
 	nudged    atomic.Bool  // a nudge is on its way
 	throttled atomic.Bool  // by connect_concurrency
-	logsIn    atomic.Bool  // a login waits, and needs a new connection
 
 	quickSince   atomic.Int64 // see wantExtra
 	hasIdleExtra atomic.Bool
@@ -86,11 +85,6 @@ func (s *sibling) other(is func(*sibling) bool) bool {
 func (s *sibling) lacks() bool   { return s.waiting.Load() > s.incoming.Load() }
 func (s *sibling) hasIdle() bool { return s.idle.Load() }
 func (s *sibling) inUse() bool   { return s.busy.Load() }
-
-// supplies reports whether s helps o by a hand-over, so that it need not close a connection for o. Both may be nil.
-func (s *sibling) supplies(o *sibling) bool {
-	return s != nil && o != nil && s.of == o.of && !o.logsIn.Load()
-}
 
 func (s *sibling) nudge(o *sibling) {
 	if !o.nudged.Swap(true) {
@@ -154,9 +148,6 @@ func (s *sibling) publish() {
 	}
 	s.idle.Store(m.Free() > 0)
 	s.busy.Store(s.hp.busy() > 0)
-	if logsIn := len(s.hp.lane.logins.pending) > 0; s.logsIn.Load() != logsIn {
-		s.logsIn.Store(logsIn)
-	}
 	s.count(m.Size()-m.Count(pool.Closing), pool.Lasting(m), m.Count(pool.Dialling))
 }
 

@@ -15,6 +15,8 @@ type Stall struct {
 	Longest time.Duration
 	// Why is the error that the client with the longest wait would get if its time were over. It is nil if nobody waits.
 	Why *pgerr.Error
+	// Limit names the limit at which that client waits, such as "max_db_connections". It is empty for the pool's own size.
+	Limit string
 	// LoginError is the error of the last login to that client's server, or nil if that login has succeeded.
 	LoginError *pgerr.Error
 	// SlowestLogin is the age of the oldest login to a server that is under way.
@@ -46,6 +48,7 @@ func (s *Stall) Add(other Stall) {
 	if other.Longest > s.Longest {
 		s.Longest = other.Longest
 		s.Why = other.Why
+		s.Limit = other.Limit
 	}
 	s.LoginError = cmp.Or(s.LoginError, other.LoginError)
 	s.SlowestLogin = max(s.SlowestLogin, other.SlowestLogin)
@@ -73,6 +76,7 @@ func (l *Lane) stall() Stall {
 	if at != nil {
 		// A failover that is over has made the wait longer, but it is not what the client waits for now.
 		s.Why = l.whyLate(at, target, min(s.Longest, now.Sub(l.view.Since)))
+		s.Limit = at.sharedLimit()
 		if at.refusal != nil {
 			s.LoginError = at.whyNoLogin()
 		}

@@ -323,6 +323,9 @@ func (l *Lane) whyLate(hp *hostPool, t Target, waited time.Duration) *pgerr.Erro
 	case hp == l.write && l.hasWaitedForElection(waited):
 		return pgerr.CannotConnect(errLateElection)
 	}
+	if limit := hp.sharedLimit(); limit != "" {
+		return pgerr.QueryWaitTimeoutAt(limit, waited)
+	}
 	return pgerr.QueryWaitTimeout(waited)
 }
 

@@ -10,6 +10,13 @@ func NotificationsMissed(why error) *Error {
 		Hint:   "Reconnect, LISTEN again, and then check what has changed in the meantime."}).WithCause(why)
 }
 
+// NoRoomToListen ends a session whose LISTEN would take one of the last server connections under a limit.
+func NoRoomToListen(limit string) *Error {
+	return &Error{Severity: SeverityFatal, Code: TooManyConnections, Message: "no server connection is left for LISTEN",
+		Detail: "Each pool whose clients listen needs a server connection of its own. The last ones under " + limit + " are kept for queries.",
+		Hint:   "Raise " + limit + ", or listen in fewer databases or as fewer users."}
+}
+
 // NotificationsUnread ends a session that listens to channels and does not take what is sent to them.
 func NotificationsUnread(limit int) *Error {
 	return &Error{Severity: SeverityFatal, Code: ProgramLimitExceeded, Message: "terminating connection: too many notifications wait for the client",

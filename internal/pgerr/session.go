@@ -14,6 +14,15 @@ func QueryWaitTimeout(waited time.Duration) *Error {
 			"or query_wait_timeout. SHOW HOLDERS shows who is using the pool."}
 }
 
+// QueryWaitTimeoutAt is QueryWaitTimeout for a pool that could not grow because of a limit that it shares with others.
+func QueryWaitTimeoutAt(limit string, waited time.Duration) *Error {
+	e := QueryWaitTimeout(waited)
+	e.Detail += " The pool is limited by " + limit + "."
+	e.Hint = "Nothing was sent, so it is safe to retry. Shorten transactions, or raise " + limit + " or query_wait_timeout. " +
+		"SHOW HOLDERS shows who is using the connections."
+	return e
+}
+
 // PoolFull reports whether e is a QueryWaitTimeout.
 func (e *Error) PoolFull() bool { return e.full }
 

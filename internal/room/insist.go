@@ -15,7 +15,7 @@ const (
 // It returns the last result.
 func (r *Room) Insist(ctx context.Context, login Login, logIn func() error) error {
 	err := logIn()
-	limit, isFull := limitOf(login, err)
+	limit, isFull := LimitOf(login, err)
 	if r == nil || !isFull {
 		return err
 	}

@@ -22,9 +22,9 @@ func (l Limit) Counts(login Login) bool {
 	return l.Host == login.Host && sameUser && sameDatabase
 }
 
-// limitOf returns the limit that a login has met, if err says so. All limits have one SQLSTATE, and the message may be translated. The
+// LimitOf returns the limit that a login has met, if err says so. All limits have one SQLSTATE, and the message may be translated. The
 // name of the function that has raised the error tells them apart.
-func limitOf(login Login, err error) (_ Limit, isFull bool) {
+func LimitOf(login Login, err error) (_ Limit, isFull bool) {
 	refusal, refused := errors.AsType[*pgconn.PgError](err)
 	if !refused || refusal.Code != pgerr.TooManyConnections {
 		return Limit{}, false
@@ -40,6 +40,6 @@ func limitOf(login Login, err error) (_ Limit, isFull bool) {
 
 // IsRefusal reports whether a login has failed because the server is full.
 func IsRefusal(err error) bool {
-	_, isFull := limitOf(Login{}, err)
+	_, isFull := LimitOf(Login{}, err)
 	return isFull
 }

@@ -54,7 +54,7 @@ func (r *Room) Note(login Login, err error) {
 	if r == nil {
 		return
 	}
-	limit, isFull := limitOf(login, err)
+	limit, isFull := LimitOf(login, err)
 	switch {
 	case isFull:
 		if c := r.claim(limit, time.Now()); c != nil {

@@ -46,7 +46,7 @@ var order = [][]string{
 	{"actors/shard/source"},
 	{"actors/shard"},
 	{"actors/barrier/catchup", "actors/barrier/visible"},
-	{"actors/barrier", "actors/lane/pool", "actors/lane/grant", "actors/lane/quick"},
+	{"actors/barrier", "actors/lane/permits", "actors/lane/pool", "actors/lane/grant", "actors/lane/quick"},
 	{"actors/lane/placement", "actors/lane/conflicts"},
 	{"actors/lane"},
 	{"actors/channels/registry"},

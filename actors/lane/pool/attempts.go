@@ -15,6 +15,7 @@ const (
 	Busy                   // an error that may be over at the next attempt
 	Denied                 // an error that waiting does not change
 	NotAsked               // nothing, because no client needed the login and the password was withheld
+	Crowded                // that it is full, while other pools have connections there that may make way
 )
 
 const (
@@ -24,6 +25,8 @@ const (
 	setbackMax = time.Second
 	// busyEnough is how many attempts in a row a server answers with Busy before its waiters are refused.
 	busyEnough = 2
+	// crowdedEnough is how many attempts may fail before Crowded counts as Busy. A closed connection keeps its place for a moment.
+	crowdedEnough = 3
 	// busyRetry is the wait for a busy server's next attempt: long enough for a burst to pass, short enough for who waits.
 	busyRetry = 500 * time.Millisecond
 	// sessionPatience is how long a waiter of a pool of sessions hopes for the end of one, while the server denies new logins.
@@ -47,6 +50,12 @@ func (a *attempts) due(now mono.Time) bool { return now >= a.next }
 func (a *attempts) doubtful() bool { return a.failures+a.setbacks > 0 }
 
 func (a *attempts) failed(now mono.Time, retryMax time.Duration, said Answer) {
+	if said == Crowded {
+		said = Busy
+		if a.failures < crowdedEnough {
+			said = NoAnswer
+		}
+	}
 	first := a.due(now)
 	if first {
 		a.next = now.Add(backOff(a.failures, retryMax))

@@ -167,6 +167,14 @@ func (m *Machine) OldestWait() mono.Time {
 	return m.waiters.first.Enqueued
 }
 
+// LongestIdle returns the backend that GiveUp would close, or nil.
+func (m *Machine) LongestIdle() *Slot {
+	if len(m.idle) == 0 {
+		return nil
+	}
+	return m.idle[0]
+}
+
 // Failing reports whether the last connect failed and none is open that will be granted again.
 func (m *Machine) Failing() bool {
 	return m.attempts.failures > 0 && m.Elsewhere.Open <= 0 && Lasting(m) == 0

@@ -1,0 +1,178 @@
+package permits
+
+import (
+	"cmp"
+	"container/heap"
+	"slices"
+)
+
+// rank is how badly a waiting seat needs a permit. Lower ranks are served first, and equal ones in the order in which they came.
+type rank uint8
+
+const (
+	starved    rank = iota // its pool has no connection that could serve it
+	belowShare             // its pool has less than its share
+	wantsMore
+	ranks
+)
+
+// queue is a heap of waiting seats.
+type queue []*Seat
+
+func (q queue) Len() int           { return len(q) }
+func (q queue) Less(i, j int) bool { return q[i].isBefore(q[j]) }
+
+func (q queue) Swap(i, j int) {
+	q[i], q[j] = q[j], q[i]
+	q[i].index, q[j].index = i, j
+}
+
+func (q *queue) Push(seat any) {
+	s := seat.(*Seat)
+	s.index = len(*q)
+	*q = append(*q, s)
+}
+
+func (q *queue) Pop() any {
+	last := len(*q) - 1
+	s := (*q)[last]
+	*q = slices.Delete(*q, last, last+1)
+	return s
+}
+
+func (s *Seat) isBefore(other *Seat) bool {
+	if s.rank != other.rank {
+		return s.rank < other.rank
+	}
+	return s.since < other.since
+}
+
+// fullLimit returns a limit that has no room for the seat, or nil. It prefers the one at which the seat waits.
+func (s *Seat) fullLimit() *limit {
+	if s.waitsAt != nil && !s.waitsAt.hasRoomFor(s) {
+		return s.waitsAt
+	}
+	for _, l := range s.account.limits {
+		if !l.hasRoomFor(s) {
+			return l
+		}
+	}
+	return nil
+}
+
+func (s *Seat) waitAt(l *limit) {
+	if s.waitsAt == nil {
+		s.rank, s.since = wantsMore, s.ledger.now
+	}
+	if s.waitsAt != l {
+		s.dequeue()
+		s.waitsAt = l
+		l.waiting[s.rank]++
+		heap.Push(&l.queue, s)
+	}
+	if l.scope != ofPool {
+		l.server.divide()
+	}
+	s.account.rerank()
+	l.ask()
+}
+
+func (s *Seat) dequeue() {
+	if l := s.waitsAt; l != nil {
+		heap.Remove(&l.queue, s.index)
+		l.waiting[s.rank]--
+		s.waitsAt = nil
+	}
+}
+
+func (s *Seat) withdraw() {
+	s.dequeue()
+	s.account.rerank()
+	serve(s.dropKept()...)
+}
+
+// rerank ranks each waiting seat as if those before it had been served, so that a pool claims no more for having several event loops.
+func (a *account) rerank() {
+	ahead := 0
+	for _, s := range a.seats {
+		switch {
+		case s.waitsAt == nil:
+			continue
+		case s.want.NeedsLogin, a.own().used+ahead == 0:
+			s.setRank(starved)
+		case s.waitsAt.scope != ofPool && a.held()+ahead < a.share:
+			s.setRank(belowShare)
+		default:
+			s.setRank(wantsMore)
+		}
+		ahead++
+	}
+}
+
+func (s *Seat) setRank(r rank) {
+	if r == s.rank {
+		return
+	}
+	l, a := s.waitsAt, s.account
+	l.waiting[s.rank]--
+	l.waiting[r]++
+	s.rank, s.since = r, s.ledger.now
+	if r == starved {
+		a.starvedSince = cmp.Or(a.starvedSince, s.since)
+		s.since = a.starvedSince
+	}
+	heap.Fix(&l.queue, s.index)
+}
+
+// serve offers the free places of these limits to the seats that wait at them.
+func serve(limits ...*limit) {
+	for s := nextToServe(limits); s != nil; s = nextToServe(limits) {
+		if full := s.fullLimit(); full != nil {
+			s.keep(s.waitsAt)
+			s.waitAt(full)
+			continue
+		}
+		s.take()
+		s.isOffered = true
+		s.ledger.calls = append(s.ledger.calls, s.lane.Offer)
+	}
+}
+
+func nextToServe(limits []*limit) (next *Seat) {
+	for _, l := range limits {
+		if len(l.queue) == 0 || !l.hasRoomFor(l.queue[0]) {
+			continue
+		}
+		if next == nil || l.queue[0].isBefore(next) {
+			next = l.queue[0]
+		}
+	}
+	return next
+}
+
+func (s *Seat) take() {
+	s.dequeue()
+	s.dropKept()
+	s.account.count(1)
+}
+
+// keep sets a free place aside for a while, for a seat that has a claim to it and must now wait at another limit. Otherwise a pool
+// whose database and user are both at their limits would never find both free at once.
+func (s *Seat) keep(l *limit) {
+	if s.rank == wantsMore || slices.Contains(s.kept, l) {
+		return
+	}
+	l.kept++
+	s.kept = append(s.kept, l)
+	s.keptUntil = s.ledger.now.Add(longestTurn)
+}
+
+// dropKept returns the limits that have got a place back.
+func (s *Seat) dropKept() []*limit {
+	kept := s.kept
+	s.kept = nil
+	for _, l := range kept {
+		l.kept--
+	}
+	return kept
+}
