@@ -80,6 +80,8 @@ type Crowd struct {
 	waiters []frontend.WaiterRow // the longest wait first
 	// hasUncounted says that some holders may be culprits too, but were not checked for locks.
 	hasUncounted bool
+	// limit names the shared limit that keeps the pool from growing. It is empty if the pool has its full size.
+	limit string
 }
 
 // crowd finds the cause of a wait; nil if nobody holds anything. A holder counts if it has had its connection for a good part of that
@@ -167,6 +169,7 @@ func explainWaits(ctx context.Context, ops Operations, all []*PoolRow, waits map
 	for _, p := range all {
 		if c := crowd(p.Key, waits[p.Key], held); c != nil && p.waitsForHolders(c) {
 			c.waiters = slices.DeleteFunc(slices.Clone(waiters), func(w frontend.WaiterRow) bool { return w.Pool != p.Key })
+			c.limit = p.Stall.Limit
 			found = append(found, c)
 		}
 	}

@@ -15,6 +15,8 @@ import (
 func (c *Crowd) Headline() string {
 	clients := "Clients of database " + c.Pool.Database
 	switch {
+	case c.blamesLimit():
+		return clients + " wait" + becauseOfLimit(c.limit)
 	case c.cause == tooSmall:
 		return clients + " wait because their pool is too small"
 	case c.cause == unconfirmed:
@@ -48,6 +50,9 @@ func (c *Crowd) holdersInWords() string {
 func (c *Crowd) Cause() string {
 	pool := fmt.Sprintf("The pool of database %s and user %q", c.Pool.Database, c.Pool.ServerUser)
 	inUse := prose.Count(len(c.holders), "server connection")
+	if c.blamesLimit() {
+		return fmt.Sprintf("%s cannot grow%s. No client holds a connection for long.", pool, becauseOfLimit(c.limit))
+	}
 	if c.cause == tooSmall {
 		return fmt.Sprintf("%s is too small for its load: %s in use, and no client holds one for long.", pool, inUse)
 	}
@@ -93,6 +98,8 @@ func (c *Crowd) Advice() string { return strings.Join(c.steps(), " ") }
 // steps begin with what helps at once.
 func (c *Crowd) steps() []string {
 	switch {
+	case c.blamesLimit():
+		return []string{adviceAtLimit(c.limit)}
 	case c.root != nil:
 		return []string{c.root.advice()}
 	case c.cause == slow && c.culprits[0].wait == nil:
@@ -107,6 +114,20 @@ func (c *Crowd) steps() []string {
 		return []string{free + killCaveat(&c.culprits[0].HolderRow), c.cause.advice}
 	}
 	return []string{c.cause.advice}
+}
+
+// blamesLimit reports whether connections change hands as they should, but a shared limit allows too few of them.
+func (c *Crowd) blamesLimit() bool { return c.cause == tooSmall && c.limit != "" }
+
+func becauseOfLimit(limit string) string { return " because " + limit + " is reached" }
+
+// adviceAtLimit is for a pool that waits at a limit which it shares with others.
+func adviceAtLimit(limit string) string {
+	whoHasThem := "SHOW POOLS and SHOW HOLDERS say who has the connections."
+	if limit == "fleet_max_server_connections" {
+		whoHasThem = "SHOW FLEET has each member's demand and share. A missing member keeps a share until you DISMISS it."
+	}
+	return "Raise " + limit + " if the server has capacity to spare; a higher pool_size does not help. " + whoHasThem
 }
 
 // killCaveat follows the advice to run KILL_CLIENT, and is empty unless a statement is running. Fencepost does not cancel a write that

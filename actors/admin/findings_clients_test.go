@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"fencepost/actors/admin/ask"
+	"fencepost/actors/frontend"
 	"fencepost/actors/lane"
 	"fencepost/actors/shard"
 	"fencepost/internal/pgerr"
@@ -103,6 +104,38 @@ func TestWaitIsBlamedOnItsCause(t *testing.T) {
 			})
 			p.sendErrors(10, aliceInApp, full)
 			has(t, p.leadsWith(t, "Clients of database app "+c.headline), c.advice, "10 times", "!get an error")
+		})
+	}
+}
+
+func TestWaitAtASharedLimitNamesIt(t *testing.T) {
+	t.Parallel()
+	const ofFleet = "fleet_max_server_connections"
+	brief := []frontend.HolderRow{{Pool: app, State: frontend.Active, Held: time.Millisecond}}
+	idle := []frontend.HolderRow{{Pool: app, State: frontend.IdleInTransaction, Held: time.Minute, InState: time.Minute}}
+	for _, c := range []struct {
+		limit            string
+		holders          []frontend.HolderRow
+		headline, advice string
+	}{
+		{ofFleet, brief, "wait because " + ofFleet, "SHOW FLEET has"},
+		{ofFleet, nil, "wait because " + ofFleet, "Raise " + ofFleet},
+		{ofFleet, idle, "wait: the pool is held by", "KILL_CLIENT"},
+		{"max_db_connections", brief, "wait because max_db_connections", "!SHOW FLEET has"},
+	} {
+		inProcess(t, "", func(t *testing.T, p *process) {
+			p.calm()
+			busy(p, "web")
+			for _, s := range p.clients {
+				s.mu.Lock()
+				s.holders = c.holders
+				s.mu.Unlock()
+			}
+			p.lanes[0].set(func(l *fakeLanes) {
+				l.rows[0].Stall = lane.Stall{Clients: 3, Longest: 2 * time.Second, Why: pgerr.QueryWaitTimeout(time.Second), Limit: c.limit}
+				l.rows[0].Spec.Size = 20
+			})
+			has(t, p.leadsWith(t, "Clients of database app "+c.headline), c.limit+" is reached", c.advice, "!Raise pool_size", "!quick_pool_size")
 		})
 	}
 }

@@ -119,11 +119,11 @@ func (all *findings) addFullPool(p *PoolRow, c *Crowd) {
 		f.fact(clientsGiveUp)
 	}
 	f.Statements = c.Statements()
-	if c.cause == tooSmall && p.size() < p.Spec.Size {
-		f.step("The pool has only %d of its %d connections. Check first whether max_db_connections or max_user_connections limits it.", p.size(), p.Spec.Size)
-	}
 	f.Steps = append(f.Steps, c.steps()...)
 	switch {
+	case c.blamesLimit(): // The connections of quick_pool_size would count against the limit too.
+	case c.limit != "":
+		f.fact("The pool cannot grow%s.", becauseOfLimit(c.limit))
 	case p.IsCongested():
 		f.fact("Quick transactions may overtake. They can get up to %s (quick_pool_size), and have %d now.",
 			prose.Count(p.Spec.Quick, "extra connection"), p.Extras)
@@ -137,6 +137,7 @@ func (all *findings) addFullPool(p *PoolRow, c *Crowd) {
 func (all *findings) addStall(p *PoolRow) {
 	clientsWait := "Clients of database " + p.Key.Database + " wait"
 	e := cmp.Or(p.Stall.LoginError, p.Stall.Why)
+	isFull := e == nil || e.PoolFull()
 	switch {
 	case p.Stall.LoginError == nil && p.hasSlowLogins():
 		f := all.addQueue(p, clientsWait+" because logins to the server are slow")
@@ -144,7 +145,10 @@ func (all *findings) addStall(p *PoolRow) {
 			p.open(), p.Spec.Size, prose.Count(p.Servers[pool.Dialling], "login"), prose.Duration(p.Stall.SlowestLogin))
 		f.step("If this lasts, check the server's load, the network to it, and what its logins depend on, such as DNS or LDAP. A bigger pool does not help.")
 		f.step("To have connections open before clients need them, set min_pool_size.")
-	case e == nil || e.PoolFull():
+	case isFull && p.Stall.Limit != "":
+		f := all.addQueue(p, clientsWait+becauseOfLimit(p.Stall.Limit))
+		f.step("%s", adviceAtLimit(p.Stall.Limit))
+	case isFull:
 		f := all.addQueue(p, clientsWait+" for a server connection")
 		f.step("See who holds the server connections: SHOW HOLDERS, or the tab Holders of fencepost top.")
 	default:
@@ -165,7 +169,8 @@ func (p *PoolRow) isHalfEmpty() bool { return p.Spec != nil && 2*p.open() <= p.S
 // hasSlowLogins reports whether the pool may grow and waits for the server to let it. A full pool also has a login now and then,
 // when it replaces a connection.
 func (p *PoolRow) hasSlowLogins() bool {
-	return p.Servers[pool.Dialling] > 0 && (p.isHalfEmpty() || p.Stall.SlowestLogin >= slowLogin)
+	isGrowing := p.Stall.Limit == "" && p.Servers[pool.Dialling] > 0
+	return isGrowing && (p.isHalfEmpty() || p.Stall.SlowestLogin >= slowLogin)
 }
 
 // waitsForHolders reports whether the holders in c are why the pool's clients wait, rather than a server that is missing or lets
