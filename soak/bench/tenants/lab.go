@@ -21,73 +21,41 @@ const (
 	database   = "postgres"
 )
 
-// arm is a pooler with a server and clients of its own. Its methods end the run at an error, through package try.
-type arm struct {
-	cluster *pgcluster.Cluster
-	pooler  *program.Process
-	clients []*client
-}
-
 // startPooler starts one of the two poolers in front of a server, and returns its address.
 type startPooler func(ctx context.Context, l *beside.Lab, s scene, server string) (string, *program.Process)
 
-// play runs a scene through both poolers at the same time, so that other work on the machine disturbs both alike.
-func play(ctx context.Context, l *beside.Lab, s scene) (ours, theirs result) {
-	var fencepost, bouncer arm
-	defer bouncer.stop()
-	defer fencepost.stop()
-	bouncer.start(ctx, l, s, startPgBouncer)
-	fencepost.start(ctx, l, s, startFencepost)
-
-	counts := time.Now().Add(warmUp)
-	awaitOurs := startLoad(ctx, fencepost.clients, counts)
-	awaitTheirs := startLoad(ctx, bouncer.clients, counts)
-	interrupted := poll.For(ctx, time.Until(counts))
-	ourEarlyLogins, theirEarlyLogins := fencepost.countLogins(), bouncer.countLogins()
-	awaitOurs()
-	awaitTheirs()
-	try.To(interrupted)
-	try.To(ctx.Err())
-	return fencepost.result(s, ourEarlyLogins), bouncer.result(s, theirEarlyLogins)
-}
-
-func (a *arm) start(ctx context.Context, l *beside.Lab, s scene, start startPooler) {
-	options := pgcluster.Options{Version: l.Version, Conf: map[string]string{"log_connections": "on"}}
-	a.cluster = try.Get(pgcluster.Start(ctx, options))
-	server := a.cluster.Primary()
+// play runs a scene with a server and a pooler of its own. It ends the run at an error, through package try.
+func play(ctx context.Context, l *beside.Lab, s scene, start startPooler) result {
+	cluster := try.Get(pgcluster.Start(ctx, pgcluster.Options{Version: l.Version, Conf: map[string]string{"log_connections": "on"}}))
+	defer cluster.Stop() //nolint:errcheck // Its data is of no further use.
+	server := cluster.Primary()
 	try.To(server.Exec(ctx, "CREATE USER "+strings.Join(s.users(), "; CREATE USER ")))
 	addr, pooler := start(ctx, l, s, server.Addr())
-	a.pooler = pooler
-	a.clients = try.Get(connectClients(ctx, s, addr))
-}
+	defer pooler.Kill() //nolint:errcheck // How it ends is not measured.
+	clients := try.Get(connectClients(ctx, s, addr))
+	if logins := countLogins(server); logins < s.pools {
+		try.To(fmt.Errorf("the server's log shows only %d logins for %d pools", logins, s.pools))
+	}
 
-func (a *arm) stop() {
-	if a.pooler != nil {
-		_ = a.pooler.Kill() // How it ends is not measured.
+	counts := time.Now().Add(warmUp)
+	awaitEnd := startLoad(ctx, clients, counts)
+	poll.At(counts, ctx.Done())
+	earlyLogins := countLogins(server)
+	awaitEnd()
+	try.To(ctx.Err())
+	try.To(pooler.Alive())
+
+	r := result{logins: countLogins(server) - earlyLogins, served: make([]int, s.busy)}
+	for _, c := range clients {
+		r.add(c)
+		_ = c.conn.Close(ctx) // Its transactions have been counted.
 	}
-	for _, c := range a.clients {
-		_ = c.conn.Conn().Close() // Its pooler is gone.
-	}
-	if a.cluster != nil {
-		_ = a.cluster.Stop() // Its data is of no further use.
-	}
+	return r
 }
 
 // countLogins returns those in the server's log so far, including the pooler's logins for its own queries.
-func (a *arm) countLogins() int {
-	return strings.Count(a.cluster.Primary().Log(), "connection authorized: user="+userPrefix)
-}
-
-func (a *arm) result(s scene, earlyLogins int) result {
-	try.To(a.pooler.Alive())
-	if earlyLogins < s.pools {
-		try.To(fmt.Errorf("the server's log shows only %d logins for %d pools", earlyLogins, s.pools))
-	}
-	r := result{logins: a.countLogins() - earlyLogins, served: make([]int, s.busy)}
-	for _, c := range a.clients {
-		r.add(c)
-	}
-	return r
+func countLogins(server *pgcluster.Node) int {
+	return strings.Count(server.Log(), "connection authorized: user="+userPrefix)
 }
 
 func startFencepost(ctx context.Context, l *beside.Lab, s scene, server string) (string, *program.Process) {

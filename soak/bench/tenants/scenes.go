@@ -9,7 +9,7 @@ const (
 	// statement holds a connection without using the CPU, so the limit of connections bounds the throughput.
 	statement = "SELECT pg_sleep(0.01)"
 	// Transactions and logins are counted for the time measured, which follows warmUp.
-	warmUp, measured = 4 * time.Second, 8 * time.Second
+	warmUp, measured = 2 * time.Second, 5 * time.Second
 	// clientsPerPlace is how many clients an even load has, at least, for each connection of the limit.
 	clientsPerPlace = 2
 	// lightPause is how long the client of a small tenant waits between its transactions. Its connection is idle meanwhile.
