@@ -21,10 +21,13 @@ func (f *fleet) received(ctx actor.Context, now time.Time, msg *received) {
 		f.heardAnnex(msg.at, evidence.Annex(msg.bytes[1:]))
 		return
 	}
+	if msg.bytes[0] == noteMessage {
+		f.noteArrived(now, msg.bytes)
+		return
+	}
 	l, err := decodeMessage(msg.bytes)
 	if err != nil {
-		f.counts.skipped++
-		f.journal.note(zerolog.WarnLevel, "unreadable messages were skipped: another version, or corrupt", err.Error())
+		f.skipUnreadable(err)
 		return
 	}
 	from := f.roster.byBoot[l.from]
@@ -54,6 +57,11 @@ func (f *fleet) received(ctx actor.Context, now time.Time, msg *received) {
 		f.heardAnnex(now, l.tail)
 		f.farewellArrived(now, from)
 	}
+}
+
+func (f *fleet) skipUnreadable(err error) {
+	f.counts.skipped++
+	f.journal.note(zerolog.WarnLevel, "unreadable messages were skipped: another version, or corrupt", err.Error())
 }
 
 // receivedState merges the state that another member sent in a push/pull.

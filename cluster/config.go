@@ -44,6 +44,9 @@ type Config struct {
 	Size     int           // fleet_size; above 1 a member waits for others though Join is empty
 	Fence    bool          // a member that hears less than half of the roll, or no other member, may have to stop granting writes (isolated = "fence")
 
+	ServerLimit int   // fleet_max_server_connections; 0: none
+	Pools       Pools // may be nil if there is never a ServerLimit
+
 	// What follows has defaults.
 	Orders    *Orders       // of this process: empty ones
 	Boot      evidence.Boot // drawn at random

@@ -135,6 +135,12 @@ func (f *fleet) memberRows(now time.Time) []MemberRow {
 		}
 		rows = append(rows, r)
 	}
+	if f.cfg.ServerLimit > 0 {
+		loads := f.cfg.Pools.Loads()
+		for i, m := range all {
+			rows[i].Shares = f.shareRows(m, loads)
+		}
+	}
 	return rows
 }
 

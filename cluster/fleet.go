@@ -11,6 +11,7 @@ import (
 
 	"fencepost/actors/strategy"
 	"fencepost/cluster/evidence"
+	"fencepost/cluster/quota"
 	"fencepost/internal/guard"
 )
 
@@ -21,6 +22,7 @@ func Props(c Config) *actor.Props {
 	shared := &durable{
 		store: newStore(cfg.Boot, cfg.Orders), subscribers: make(map[string][]*subscriber), names: make(map[evidence.Shard]string),
 		journal: newJournal(cfg.Log), keys: keys, roster: newRoster(cfg.TwinAfter), arriving: make(map[evidence.Boot]time.Time),
+		ledger: quota.New(time.Now(), cfg.Boot),
 	}
 	setKeys(keys, cfg.Keys)
 	return strategy.Props(func() actor.Actor {
@@ -50,6 +52,9 @@ type durable struct {
 	expected    []netip.AddrPort // members of before a restart of the process
 	configured  *Configure
 	requestID   uint64
+
+	ledger          *quota.Ledger
+	shareGeneration uint64
 }
 
 // subscriber is a shard.
@@ -70,6 +75,7 @@ type fleet struct {
 
 	tickGeneration uint64
 	timer          *time.Timer
+	shareTimer     *time.Timer
 	ticked         time.Time // last
 	openAgain      time.Time // zero: it is being opened, or is open
 	rounds         rounds
@@ -91,6 +97,8 @@ func (f *fleet) Receive(ctx actor.Context) {
 		f.started(ctx, now)
 	case *tick:
 		f.tick(ctx, now, msg)
+	case *shareTick:
+		f.shareTick(now, msg)
 	case *opened:
 		f.opened(now, msg)
 	case *received:
@@ -156,6 +164,7 @@ func (f *fleet) receiveOthers(ctx actor.Context, now time.Time) {
 	case *Configure:
 		f.configured = msg
 		f.configure(now)
+		f.applyServerLimit(now)
 	case *Describe:
 		answer(msg.Reply, f.describe(now))
 	case *Scrape:
@@ -218,6 +227,7 @@ func (f *fleet) started(ctx actor.Context, now time.Time) {
 			ctx.Watch(s.to)
 		}
 	}
+	f.applyServerLimit(now)
 	f.open()
 	f.becomeReady(ctx, now)
 	f.ticked = now
@@ -231,6 +241,7 @@ func (f *fleet) configure(now time.Time) {
 		return
 	}
 	f.cfg.Join, f.cfg.Size, f.cfg.Fence = c.Join, c.Size, c.Fence
+	f.cfg.ServerLimit = c.ServerLimit
 	setKeys(f.keys, c.Keys)
 	f.rounds.hurry(now)
 }

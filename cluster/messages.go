@@ -166,7 +166,8 @@ type (
 		Keys [][]byte
 		Size int
 		// Fence: see Config.
-		Fence bool
+		Fence       bool
+		ServerLimit int
 	}
 	// Describe asks for a Description. Reply must have room for it.
 	Describe struct{ Reply chan<- *Description }
@@ -206,6 +207,7 @@ type (
 		missing []netip.AddrPort // of them
 	}
 	tick        struct{ generation uint64 }
+	shareTick   struct{ generation uint64 }
 	undelivered struct { // a message that could not be written
 		to      evidence.Boot
 		request uint64 // that waits for it; 0: none
@@ -222,5 +224,6 @@ func (*nodeGone) IgnoreDeadLetterLogging()      {}
 func (*pinged) IgnoreDeadLetterLogging()        {}
 func (*joined) IgnoreDeadLetterLogging()        {}
 func (*tick) IgnoreDeadLetterLogging()          {}
+func (*shareTick) IgnoreDeadLetterLogging()     {}
 func (*undelivered) IgnoreDeadLetterLogging()   {}
 func (*closed) IgnoreDeadLetterLogging()        {}

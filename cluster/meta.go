@@ -18,6 +18,7 @@ type meta struct {
 	Version  string
 	Admin    string
 
+	SharesLimit     bool // It has fleet_max_server_connections, and reads notes.
 	HasRandomPeerID bool
 	// FormerPeerIDs are the numbers that it has given up after collisions, the latest first. Unused places are 0.
 	FormerPeerIDs [8]uint32
@@ -25,6 +26,9 @@ type meta struct {
 
 // flagRandomPeerID stands for HasRandomPeerID. With it, FormerPeerIDs follow the texts, where version 0.4 ignores them.
 const flagRandomPeerID = 0x80
+
+// flagSharesLimit stands for SharesLimit.
+const flagSharesLimit = 0x40
 
 // The longest texts, in bytes.
 const (
@@ -45,6 +49,9 @@ func (m meta) encode() []byte {
 	}
 	if m.HasRandomPeerID {
 		flags |= flagRandomPeerID
+	}
+	if m.SharesLimit {
+		flags |= flagSharesLimit
 	}
 	b = append(b, flags)
 	for _, t := range []struct {
@@ -72,6 +79,7 @@ func decodeMeta(b []byte) (m meta, err error) {
 	m.PeerID, m.Settings = in.u32(), in.u64()
 	flags := in.u8()
 	m.Draining = flags&1 != 0
+	m.SharesLimit = flags&flagSharesLimit != 0
 	m.HasRandomPeerID = flags&flagRandomPeerID != 0
 	m.Member, m.Version, m.Admin = in.text(int(in.u8())), in.text(int(in.u8())), in.text(int(in.u8()))
 	if m.HasRandomPeerID {

@@ -112,6 +112,7 @@ func (f *fleet) end() {
 		f.timer.Stop()
 	}
 	f.tickGeneration++
+	f.stopSharing()
 	f.abandonRequests()
 	farewells, l := f.farewells(), f.link
 	if l == nil {

@@ -15,6 +15,7 @@ const (
 	requestMessage
 	answerMessage
 	farewellMessage
+	noteMessage
 )
 
 // message is what one run of one process sends to one run of another. Its number, which grows with every message of the

@@ -1,0 +1,197 @@
+package cluster
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"fencepost/cluster/evidence"
+	"fencepost/cluster/quota"
+)
+
+const (
+	fleetLimit = 60
+	appetite   = 100
+)
+
+// eagerPools have as many connections as they want and may have, at each of their servers.
+type eagerPools struct {
+	mu      sync.Mutex
+	servers int
+	limits  quota.Limits
+}
+
+func serverName(i int) string { return fmt.Sprintf("10.0.0.1:%d", 5432+i) }
+
+func (p *eagerPools) use(servers int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.servers = servers
+}
+
+func (p *eagerPools) Loads() map[string]quota.Load {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	loads := map[string]quota.Load{}
+	for i := range p.servers {
+		limit, ok := p.limits.ByServer[serverName(i)]
+		if !ok {
+			limit = p.limits.Default
+		}
+		loads[serverName(i)] = quota.Load{Demand: appetite, Held: min(appetite, limit)}
+	}
+	return loads
+}
+
+func (p *eagerPools) Limit(limits quota.Limits) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.limits = limits
+}
+
+func (p *eagerPools) Unlimit() { p.Limit(quota.Limits{Default: appetite}) }
+
+func (p *proxy) pools() *eagerPools { return p.cfg.Pools.(*eagerPools) }
+
+func (p *proxy) reloadLimit(limit int) {
+	p.send(&Configure{Join: p.cfg.Join, Keys: p.cfg.Keys, Size: p.cfg.Size, ServerLimit: limit})
+}
+
+// sharing is a fleet of three whose first member has all the load.
+type sharing struct {
+	t   *testing.T
+	net *memnet
+	all []*proxy
+}
+
+func inSharingFleet(t *testing.T, test func(*sharing)) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &sharing{t: t, net: newMemnet(1)}
+		s.all = memFleet(t, s.net, 3, func(_ int, c *Config) { c.Size, c.ServerLimit, c.Pools = 3, fleetLimit, &eagerPools{} })
+		defer func() {
+			closeAll(s.all)
+			time.Sleep(time.Minute) // Streams and probes run out.
+		}()
+		s.all[0].pools().use(1)
+		s.reaches(fleetLimit, 58, 0, 0)
+		test(s)
+	})
+}
+
+// reaches waits until the members have these connections to the first server. Their total must stay within most.
+func (s *sharing) reaches(most int, want ...int) {
+	s.t.Helper()
+	eventually(s.t, 30*time.Second, fmt.Sprint("connections ", want), func() bool {
+		synctest.Wait()
+		var held []int
+		total := 0
+		for i, p := range s.all {
+			held = append(held, p.pools().Loads()[serverName(0)].Held)
+			total += held[i]
+		}
+		if total > most {
+			s.t.Fatalf("connections %v on the way to %v", held, want)
+		}
+		return slices.Equal(held, want)
+	})
+}
+
+func TestSharesOfManyServers(t *testing.T) {
+	inSharingFleet(t, func(s *sharing) {
+		const servers = 500 // Their statement needs a stream.
+		s.all[1].pools().use(servers)
+		s.reaches(fleetLimit, 30, 29, 0)
+		time.Sleep(2 * time.Second)
+		rows := s.all[2].row("m1").Shares
+		if len(rows) != servers || rows[1] != (ShareRow{serverName(1), appetite, 58}) {
+			s.t.Errorf("%d rows: %v", len(rows), rows[:min(2, len(rows))])
+		}
+	})
+}
+
+func TestSharesFollowReloads(t *testing.T) {
+	inSharingFleet(t, func(s *sharing) {
+		reloadAll := func(limit int) {
+			for _, p := range s.all {
+				p.reloadLimit(limit)
+			}
+		}
+		s.all[2].reloadLimit(0)
+		s.reaches(fleetLimit, 39, 0, 0)
+		s.all[2].reloadLimit(30)
+		s.reaches(fleetLimit, 20, 0, 0)
+		reloadAll(30)
+		s.reaches(30, 28, 0, 0)
+		reloadAll(0)
+		s.reaches(appetite, appetite, 0, 0)
+		time.Sleep(time.Second)
+		reloadAll(fleetLimit)
+		synctest.Wait()
+		if held := s.all[0].pools().Loads()[serverName(0)].Held; held < 20 {
+			s.t.Errorf("the reload has left %d connections", held)
+		}
+		s.reaches(fleetLimit, 58, 0, 0)
+	})
+}
+
+func TestSharesOfTwoRunsWithOneName(t *testing.T) {
+	inSharingFleet(t, func(s *sharing) {
+		cfg := s.all[0].cfg
+		cfg.Boot, cfg.Orders, cfg.Pools = evidence.Boot{9}, nil, &eagerPools{servers: 1}
+		cfg.Bind, cfg.Transport, cfg.Join = memAddr(3), s.net.transport(memAddr(3)), s.all[1].cfg.Join
+		s.all = append(s.all, start(s.t, s.all[0].system, cfg))
+		s.reaches(fleetLimit, 29, 0, 0, 29)
+
+		s.all[0].pools().use(0)
+		s.net.split(addrs(s.all[1:]), addrs(s.all[:1])) // It crashes.
+		s.reaches(fleetLimit, 0, 0, 0, 58)
+	})
+}
+
+func TestShareOfAMissingMember(t *testing.T) {
+	inSharingFleet(t, func(s *sharing) {
+		s.net.split(addrs(s.all[1:]), addrs(s.all[:1]))
+		s.all[1].pools().use(1)
+		s.reaches(fleetLimit, 20, 39, 0)
+		time.Sleep(time.Minute)
+		s.reaches(fleetLimit, 20, 39, 0)
+		s.all[0].pools().use(0)
+		s.all[2].send(&Dismiss{Member: "m0"})
+		s.reaches(fleetLimit, 0, 59, 0)
+	})
+}
+
+// Whatever is read survives its encoding, and leaves a ledger between one connection and the limit.
+func FuzzNote(f *testing.F) {
+	note := quota.Note{From: evidence.Boot{1}, To: evidence.Boot{2}, SentAt: 5, Confirms: 1, StatedAt: 3, WantsAnswer: true}
+	f.Add(encodeNote(note))
+	note.Statement = &quota.Statement{Group: 7, Default: 20, Parts: map[string]quota.Part{serverName(0): {Demand: 9, Claim: 4}}}
+	f.Add(encodeNote(note))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		n, err := decodeNote(b)
+		if err != nil {
+			return
+		}
+		again, err := decodeNote(encodeNote(n))
+		if err != nil || !reflect.DeepEqual(n, again) {
+			t.Fatalf("%+v became %+v: %v", n, again, err)
+		}
+		now := time.Unix(0, 0)
+		ledger := quota.New(now.Add(-time.Minute), n.To)
+		for range 5 {
+			limits, _ := ledger.Step(now, quota.Fleet{Limit: fleetLimit, Others: []quota.Member{{Boot: n.From, CanAnswer: true}}}, nil)
+			limits.ByServer["any other"] = limits.Default
+			for server, limit := range limits.ByServer {
+				if limit < 1 || limit > fleetLimit {
+					t.Fatalf("%d connections to %q", limit, server)
+				}
+			}
+			ledger.Hear(now, n)
+			now = now.Add(time.Second)
+		}
+	})
+}
