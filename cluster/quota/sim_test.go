@@ -153,11 +153,15 @@ func settled(t *testing.T, seed uint64, size int, n network) (*world, *process) 
 	return w, moveLoad(t, w)
 }
 
-// moveLoad puts all load on one member, which must have 80 % of the limit after 5 s.
+// moveLoad puts all load on one member, which must have 80 % of the limit after 5 s. The old peaks take 3 s of that.
+// On the bad network it gets 7 s, because each round of confirmations can take a second there.
 func moveLoad(t *testing.T, w *world) *process {
 	t.Helper()
 	busy := w.loadOnly(w.pick())
 	w.run(5 * second)
+	if w.network == bad {
+		w.run(2 * second)
+	}
 	if held := busy.held[w.primary]; held*5 < w.limit*4 {
 		t.Errorf("after %d steps the only busy member has %d of %d connections", w.now, held, w.limit)
 	}
@@ -167,12 +171,13 @@ func moveLoad(t *testing.T, w *world) *process {
 func (s scene) check(t *testing.T, size int, seeds uint64) {
 	t.Run(fmt.Sprintf("%s/%d", s.name, size), func(t *testing.T) {
 		t.Parallel()
-		var percent, steps, done, possible int
+		var percent, steps, done, fixed, possible int
 		for seed := range seeds {
 			w, busy := settled(t, seed, size, []network{bad, good}[seed%2])
-			w.done, w.possible = 0, 0
+			w.done, w.fixed, w.possible = 0, 0, 0
 			s.play(w, busy)
 			done += w.done
+			fixed += w.fixed
 			possible += w.possible
 			w.run(2 * second)
 			moveLoad(t, w)
@@ -182,7 +187,8 @@ func (s scene) check(t *testing.T, size int, seeds uint64) {
 			percent = max(percent, (100*w.excess+w.limit-1)/w.limit)
 			steps = max(steps, w.stepsAbove)
 		}
-		t.Logf("%s, %d members: %d %% of the possible work, excess up to %d %% for %v", s.name, size, 100*done/possible, percent, time.Duration(steps)*Period)
+		t.Logf("%s, %d members: %d %% of the possible work (equal shares: %d %%), excess up to %d %% for %v",
+			s.name, size, 100*done/possible, 100*fixed/possible, percent, time.Duration(steps)*Period)
 	})
 }
 

@@ -27,9 +27,10 @@ type process struct {
 	boot    evidence.Boot
 	ledger  *Ledger
 	started int
-	limit   int // 0: the setting is off
-	demand  int // at the primary
-	pinned  int // connections to the primary that it cannot close
+	limit   int             // 0: the setting is off
+	demand  int             // at the primary
+	recent  [3 * second]int // its last demands, whose peak the pools report
+	pinned  int             // connections to the primary that it cannot close
 	held    map[string]int
 	limits  Limits
 	inbox   map[int][]Note
@@ -72,6 +73,7 @@ type result struct {
 	excess         int // the most connections above the limit
 	stepsAbove     int
 	done, possible int
+	fixed          int // what equal shares would have done
 	notes          int
 }
 
@@ -155,8 +157,13 @@ func (w *world) step(p *process) {
 	}
 	delete(p.inbox, w.now)
 	loads := map[string]Load{}
+	p.recent[w.now%len(p.recent)] = p.demand
 	for _, server := range servers {
-		loads[server] = Load{Demand: w.demand(p, server), Held: p.held[server]}
+		load := Load{Held: p.held[server]}
+		if server == w.primary {
+			load.Demand = slices.Max(p.recent[:])
+		}
+		loads[server] = load
 		w.pool(p, server) // The pools go on while the ledger decides.
 	}
 	fleet := w.fleet(p)
@@ -291,6 +298,7 @@ func (w *world) count(all []*process) {
 	for _, p := range all {
 		used += min(p.held[w.primary], p.demand)
 		demand += p.demand
+		w.fixed += min(p.demand, w.limit/max(w.size, len(all)))
 	}
 	w.done += min(used, w.limit)
 	w.possible += min(demand, w.limit)
