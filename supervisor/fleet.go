@@ -30,6 +30,7 @@ func (s *Fencepost) fleetConfig(f *config.Fleet, process *config.Fencepost) (clu
 	advertise := fleetAdvertise(f, bind)
 	c := cluster.Config{Name: f.Name, Member: member, PeerID: uint32(process.PeerID), Version: s.version, AdminAddr: process.AdminHTTP, Bind: bind, Advertise: advertise,
 		Join: f.Join, Keys: f.Keys(), JoinWait: f.JoinWait, Size: f.Size, Fence: f.Isolated == config.IsolatedFence, Orders: &s.orders, Log: s.log}
+	c.ServerLimit, c.Pools = f.MaxServerConnections, fleetPools{s.budgets}
 	if c.PeerID == 0 {
 		c.PeerID = cluster.RandomPeerID()
 		c.Renumbered = func(peerID uint32) { s.tree.frontendDeps.PeerID.Store(peerID) }
@@ -41,6 +42,9 @@ func (s *Fencepost) fleetConfig(f *config.Fleet, process *config.Fencepost) (clu
 func (t *tree) spawnFleet(ctx actor.Context, cfg *config.Config) error {
 	if cfg.Fleet == nil {
 		return nil
+	}
+	if cfg.Fleet.MaxServerConnections > 0 {
+		t.s.budgets.SetFleetLimits(nil, 0) // A client may arrive before the actor has taken its first step.
 	}
 	var err error
 	if t.fleet, err = ctx.SpawnNamed(cluster.Props(t.s.sockets.fleet), fleetName); err != nil {
@@ -123,7 +127,8 @@ func (s *Fencepost) reloadFleet(cfg *config.Config) {
 		return
 	}
 	f := cfg.Fleet
-	s.system.Root.Send(s.tree.fleet, &cluster.Configure{Join: f.Join, Keys: f.Keys(), Size: f.Size, Fence: f.Isolated == config.IsolatedFence})
+	s.system.Root.Send(s.tree.fleet, &cluster.Configure{Join: f.Join, Keys: f.Keys(), Size: f.Size, Fence: f.Isolated == config.IsolatedFence,
+		ServerLimit: f.MaxServerConnections})
 	s.system.Root.Send(s.tree.fleet, settingsToCompare(cfg))
 }
 

@@ -37,7 +37,7 @@ func Freeze(t *testing.T, m *fleet.Member) {
 }
 
 // StartFleet starts a fleet that is ended, and whose logs are looked at, when the test ends.
-func StartFleet(t *testing.T, c fleet.Config) *fleet.Lab {
+func StartFleet(t testing.TB, c fleet.Config) *fleet.Lab {
 	t.Helper()
 	path, err := Program()
 	Must(t, err)
