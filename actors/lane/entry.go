@@ -183,6 +183,7 @@ func (hp *hostPool) dial(s *pool.Slot) {
 	e := cacheline.New(entry{hp: hp, shard: l.spec.Shard, slot: s, dialled: l.loop.Now()})
 	id := l.deps.NextID()
 	l.stats.Dials++
+	hp.reportLogins()
 	s.Owner, s.ID = e, id
 	pid, err := l.spawner.SpawnNamed(l.ctx, fmt.Sprintf("b%d", id), func(mb *eventloop.Mailbox) actor.Actor {
 		e.b = backend.New(id, l.deps.Backend, l.loop, mb, l.self, e, e.target(), l.view.Epoch)
@@ -245,7 +246,9 @@ func (e *entry) opened() {
 	if slices.ContainsFunc(e.resolvedMeanwhile, e.hasLostAddress) {
 		hp.step(pool.Retire{Slot: e.slot})
 	}
-	if hp.step(pool.Opened{Slot: e.slot}); hp.asked {
+	hp.step(pool.Opened{Slot: e.slot})
+	hp.reportLogins()
+	if hp.asked {
 		hp.shed()
 	}
 }

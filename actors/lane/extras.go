@@ -117,6 +117,7 @@ func (hp *hostPool) returnExtra() {
 	hp.extraPermits--
 	hp.quickPool().extras.release()
 	hp.seat.ReleaseBeyond()
+	hp.reportLogins()
 }
 
 // yieldExtras has the extra connections closed if their places are needed, or quick_pool_size has been lowered.

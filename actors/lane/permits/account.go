@@ -89,14 +89,18 @@ func (a *account) countBeyond(n int) {
 func (a *account) configure(c Settings) {
 	a.own().reserve = c.Reserve
 	sizes := [...]int{ofPool: c.Size, ofDatabase: c.Database, ofUser: c.User, ofServer: c.Server}
+	// All sizes change before anybody is served, because one may rise while another falls.
 	for _, l := range a.limits {
-		switch {
-		case l.scope <= ofServer:
-			l.resize(cmp.Or(sizes[l.scope], NoLimit))
-		case l.scope == shownForDatabase && l.name != c.DBName:
+		if l.scope <= ofServer {
+			l.setSize(cmp.Or(sizes[l.scope], NoLimit))
+		}
+	}
+	for _, l := range a.limits {
+		if l.scope == shownForDatabase && l.name != c.DBName {
 			a.move(l, a.server.limit(l.scope, c.DBName))
 		}
 	}
+	enforce(a.limits...)
 }
 
 // move puts the account under another limit. Its seats stop waiting, and ask again at their next tick.

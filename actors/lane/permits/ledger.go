@@ -37,6 +37,7 @@ type server struct {
 	// Every account is under fleet, and those that listen are under listeners too.
 	fleet, listeners *limit
 	divideAt         mono.Time // when the shares are out of date
+	logins           int       // that are under way for queries
 	demand           int       // as of the last division, within the member's own limits
 }
 
@@ -86,11 +87,12 @@ func (v *server) setFleetLimit(host string) {
 	if !isNamed {
 		size = v.ledger.fleetOthers
 	}
-	v.fleet.resize(size)
+	v.fleet.setSize(size)
 	if size > 0 {
 		size--
 	}
-	v.listeners.resize(size)
+	v.listeners.setSize(size)
+	enforce(v.listeners, v.fleet)
 }
 
 // Load is what a member wants and has at one server. Both numbers include listeners, and at least one place for queries beside them.
@@ -147,7 +149,7 @@ func (g *Ledger) PoolUsed(p Pool) int {
 	return 0
 }
 
-// ServerUsed is the number of connections to a host: those for queries, and those that listen.
+// ServerUsed is the number of connections to a host: those that are open for queries, and those that listen.
 func (g *Ledger) ServerUsed(host string) (pooled, listeners int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -155,5 +157,5 @@ func (g *Ledger) ServerUsed(host string) (pooled, listeners int) {
 	if v == nil {
 		return 0, 0
 	}
-	return v.fleet.used - v.listeners.used, v.listeners.used
+	return v.fleet.used - v.listeners.used - v.logins, v.listeners.used
 }

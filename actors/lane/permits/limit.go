@@ -112,12 +112,17 @@ func (l *limit) excess() int {
 	return max(l.used-l.places()-l.reserve, 0)
 }
 
-func (l *limit) resize(size int) {
-	if size == l.size {
-		return
+// setSize must be followed by enforce.
+func (l *limit) setSize(size int) {
+	if size != l.size {
+		l.size, l.askAt = size, 0
 	}
-	l.size = size
-	l.askAt = 0
-	serve(l)
-	l.ask()
+}
+
+// enforce hands out the places that these limits have gained, and asks for those that they lack.
+func enforce(limits ...*limit) {
+	serve(limits...)
+	for _, l := range limits {
+		l.ask()
+	}
 }

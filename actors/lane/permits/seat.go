@@ -32,6 +32,7 @@ type Seat struct {
 	lane    Lane
 
 	demand  int
+	logins  int  // that are under way
 	unused  int  // connections that have been idle for IdleAfter, as last reported
 	leaving int  // connections that it closes because Yield said so
 	isAsked bool // it shows its connections to Yield
@@ -75,6 +76,7 @@ func (s *Seat) Leave() {
 	s.withdraw()
 	s.decline()
 	s.setDemand(0)
+	s.setLogins(0)
 	s.countLeaving(-s.leaving)
 	a.seats = without(a.seats, s)
 	if len(a.seats) == 0 {
@@ -161,7 +163,21 @@ func (s *Seat) Report(demand, unused int) {
 	}
 	for _, l := range s.account.limits {
 		l.relax()
-		l.ask()
+	}
+	enforce(s.account.limits...)
+}
+
+// ReportLogins tells the ledger how many of the lane's permits are for logins that are under way.
+func (s *Seat) ReportLogins(n int) {
+	s.ledger.mu.Lock()
+	defer s.ledger.mu.Unlock()
+	s.setLogins(n)
+}
+
+func (s *Seat) setLogins(n int) {
+	if a := s.account; !a.pool.Listens {
+		a.server.logins += n - s.logins
+		s.logins = n
 	}
 }
 

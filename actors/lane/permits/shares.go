@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// A demand is remembered for between one and two times peakPeriod.
-	peakPeriod = time.Second
+	// A demand is remembered for between one and two times peakPeriod. A lane itself reports it for up to two seconds after it has ended.
+	peakPeriod = 750 * time.Millisecond
 	// Shares hold for sharesLast, plus sharesLastPerPool for each pool. So dividing takes about 1 % of a core, however many pools there are.
 	sharesLast        = 2 * time.Millisecond
 	sharesLastPerPool = 20 * time.Microsecond

@@ -61,7 +61,8 @@ func (l *limit) show() (isShared bool) {
 		return false
 	case l.shown.closed >= closedInVain:
 		l.shown.changeAt = now.Add(giveUpFor)
-		l.resize(NoLimit)
+		l.setSize(NoLimit)
+		enforce(l)
 		return false
 	}
 	l.shown.changeAt, l.shown.growth = now.Add(growEvery), 1
@@ -103,10 +104,10 @@ func (l *limit) relax() {
 	case l.shown == nil || now < l.shown.changeAt:
 	case l.hasGivenUp() || l.shown.growth > maxGrowth:
 		l.shown = nil
-		l.resize(NoLimit)
+		l.setSize(NoLimit)
 	default:
 		l.shown.changeAt = now.Add(growEvery)
-		l.resize(l.size + l.shown.growth)
+		l.setSize(l.size + l.shown.growth)
 		l.shown.growth *= 2
 	}
 }

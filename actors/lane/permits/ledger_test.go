@@ -1,0 +1,146 @@
+package permits
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"fencepost/internal/room"
+)
+
+type fakeLane struct {
+	*Seat
+	held    int
+	offered func(*fakeLane)
+}
+
+func (l *fakeLane) Offer() { l.offered(l) }
+func (l *fakeLane) Ask()   {}
+
+func join(g *Ledger, p Pool, c Settings, offered func(*fakeLane)) *fakeLane {
+	l := &fakeLane{offered: offered}
+	l.Seat = g.Join(p, c, l)
+	return l
+}
+
+// Whatever the lanes do, no permit is given above a limit, none is lost, and nobody waits beside a free place.
+func TestRandomUse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for seed := range uint64(200) {
+			useRandomly(t, seed)
+		}
+	})
+}
+
+func useRandomly(t *testing.T, seed uint64) {
+	r, g := rand.New(rand.NewPCG(seed, 1)), NewLedger()
+	settings := func() Settings {
+		return Settings{Size: 1 + r.IntN(4), Database: r.IntN(4), User: r.IntN(4), Server: r.IntN(6), DBName: fmt.Sprint(r.IntN(2))}
+	}
+	var lanes []*fakeLane
+	for range 8 {
+		p := Pool{Database: fmt.Sprint(r.IntN(2)), User: fmt.Sprint(r.IntN(2)), Listens: r.IntN(8) == 0}
+		lanes = append(lanes, join(g, p, settings(), func(*fakeLane) {}))
+	}
+	for step := range 400 {
+		before := usedByLanes(lanes)
+		l := lanes[r.IntN(len(lanes))]
+		if r.IntN(20) == 0 {
+			l.Configure(settings())
+		} else {
+			l.act(r)
+		}
+		for lim, n := range usedByLanes(lanes) {
+			hasGrown := n > before[lim] && lim.scope != shownForDatabase // A reload moves connections there.
+			switch {
+			case n != lim.used:
+				t.Fatalf("seed %d, step %d: %d permits are out, and %d counted", seed, step, n, lim.used)
+			case hasGrown && lim.excess() > 0:
+				t.Fatalf("seed %d, step %d: %d permits under a limit of %d", seed, step, n, lim.size)
+			case len(lim.queue) > 0 && lim.hasRoomFor(lim.queue[0]):
+				t.Fatalf("seed %d, step %d: a seat waits beside a free place", seed, step)
+			}
+		}
+	}
+	for _, l := range lanes {
+		for range l.held {
+			l.Release()
+		}
+		l.Leave()
+	}
+	if len(g.servers) > 0 {
+		t.Fatalf("seed %d: a server is left", seed)
+	}
+}
+
+func (l *fakeLane) act(r *rand.Rand) {
+	switch n := r.IntN(12); {
+	case n < 4:
+		if l.Acquire(Want{Demand: r.IntN(5), NeedsLogin: r.IntN(8) == 0}) {
+			l.held++
+		}
+	case n == 4:
+		l.Forgo()
+	case n == 5:
+		l.Decline()
+	case n == 6:
+		time.Sleep(time.Duration(r.IntN(900)) * time.Millisecond)
+		l.Report(r.IntN(5), r.IntN(2))
+	case n == 7:
+		l.ledger.SetFleetLimits(nil, r.IntN(9)-1)
+	case l.held == 0:
+	case n == 8 && l.leaving < l.held:
+		l.Yield(Connection{Idle: IdleAfter})
+	default:
+		if n == 9 {
+			l.Refused(room.Limit{Database: []string{"", "db"}[r.IntN(2)]})
+		}
+		l.held--
+		l.Release()
+	}
+}
+
+func usedByLanes(lanes []*fakeLane) map[*limit]int {
+	used := map[*limit]int{}
+	for _, l := range lanes {
+		for _, lim := range l.account.limits {
+			used[lim] += l.held
+			if l.isOffered {
+				used[lim]++
+			}
+		}
+	}
+	return used
+}
+
+// Benchmark5000Pools has that many busy pools on 100 places. A division is the longest that the ledger is locked.
+func Benchmark5000Pools(b *testing.B) {
+	g, want := NewLedger(), Want{Demand: 1}
+	holders := make(chan *fakeLane, 100)
+	acquire := func(l *fakeLane) {
+		if l.Acquire(want) {
+			holders <- l
+		}
+	}
+	for i := range 5000 {
+		name := fmt.Sprint(i)
+		acquire(join(g, Pool{Database: name}, Settings{Size: 1, Database: 10, Server: cap(holders), DBName: name}, acquire))
+	}
+	b.Run("turn", func(b *testing.B) {
+		for b.Loop() {
+			l := <-holders
+			l.Report(1, 0)
+			l.Yield(Connection{Age: longestTurn})
+			l.Release()
+			acquire(l)
+		}
+	})
+	b.Run("division", func(b *testing.B) {
+		for b.Loop() {
+			g.servers[""].divideAt = 0
+			g.Loads()
+		}
+	})
+}
