@@ -61,7 +61,7 @@ func (c *Channels) granted(m *lane.Granted) {
 		l.backend = m.Backend
 		l.backend.Serve(l, nil)
 		l.ask(alive, settingsOf(m.Backend)+"LISTEN "+Quote(c.Mark))
-		l.step(registry.Connected{})
+		l.checkRoom()
 	}
 }
 
@@ -110,6 +110,11 @@ func (l *listener) cut(why error) {
 }
 
 func (l *listener) lost(why error) {
+	if l.roomCheck != nil { // The registry does not know of the connection yet.
+		l.roomCheck = nil
+		l.unreachable(pgerr.NotificationsMissed(why))
+		return
+	}
 	l.execute(l.registry.Step(registry.Lost{}), pgerr.NotificationsMissed(why))
 }
 
@@ -167,7 +172,11 @@ func (l *listener) answer(a *conversation.Answer) {
 		l.notified(a.Bytes)
 	case wire.MsgDataRow:
 		for row := range wire.Messages(a.Bytes) {
-			l.converter.takeRow(row.Body)
+			if l.roomCheck != nil {
+				l.roomCheck.takeFreePlaces(row.Body)
+			} else {
+				l.converter.takeRow(row.Body)
+			}
 		}
 	case wire.MsgErrorResponse:
 		l.failure = wire.ParseError(a.Body())
@@ -175,6 +184,8 @@ func (l *listener) answer(a *conversation.Answer) {
 		done, failure := l.requests[0], l.failure
 		l.requests, l.failure = l.requests[1:], nil
 		switch {
+		case done == countsPlaces:
+			l.finishRoomCheck()
 		case done == converts:
 			l.finishConversion(failure)
 		case failure != nil && done == listens && l.registry.Unmarked():

@@ -81,7 +81,7 @@ func DecodeRow(body []byte, count int) ([][]byte, bool) {
 
 func (c *Channels) convert(m *Convert) {
 	l := c.listeners[m.Pool]
-	if l == nil || l.backend == nil {
+	if l == nil || l.backend == nil || l.roomCheck != nil {
 		c.root.Send(m.From, &Converted{ID: m.ID})
 		return
 	}

@@ -39,6 +39,7 @@ type listener struct {
 	carry    []byte       // the beginning of a message
 	failure  *pgerr.Error // of the request that is being answered
 
+	roomCheck *roomCheck // nil unless one is under way
 	converter converter
 
 	touched []*client // who has a batch
@@ -57,9 +58,10 @@ type client struct {
 type request uint8
 
 const (
-	listens  request = iota // what the registry wants
-	alive                   // nothing: it is to answer
-	converts                // a notification in a client's encoding
+	listens      request = iota // what the registry wants
+	alive                       // nothing: it is to answer
+	converts                    // a notification in a client's encoding
+	countsPlaces                // how much room it has
 )
 
 // step executes what the registry wants.

@@ -10,6 +10,7 @@ import (
 	"fencepost/internal/outcome"
 	"fencepost/internal/replay"
 	"fencepost/internal/role"
+	"fencepost/internal/room"
 	"fencepost/internal/state"
 	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/relay"
@@ -175,7 +176,10 @@ func (s *site) tourChannels() {
 	defer c.Terminate()
 	c.Does(s.T, "LISTEN news")
 	s.repeatUntil("pg_catalog.convert(", func() { s.SQL("NOTIFY news, 'é'") })
-	s.awaitSQL("convert_to(pg_listening_channels", "fencepost channels")
+	second := MustLogin(s.T, s.Mode("fenced"))
+	defer second.Terminate()
+	second.Does(s.T, "LISTEN news")
+	s.awaitSQL("convert_to(pg_listening_channels", "fencepost channels", room.FreePlacesQuery)
 }
 
 func (s *site) tourStandby() {

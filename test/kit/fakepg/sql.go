@@ -10,6 +10,7 @@ import (
 	"fencepost/internal/ownsql"
 	"fencepost/internal/replay"
 	"fencepost/internal/role"
+	"fencepost/internal/room"
 	"fencepost/internal/state"
 )
 
@@ -143,6 +144,9 @@ func parse(sql string) (all []statement, ok bool) {
 	}
 	if sql == role.SnapshotQuery || sql == role.UncommittedQuery {
 		return []statement{{kind: snapshot}}, true
+	}
+	if sql == room.FreePlacesQuery {
+		return []statement{{kind: selectRows, text: "100", n: 1}}, true
 	}
 	if sql == role.PositionQuery {
 		return []statement{{kind: position}}, true
