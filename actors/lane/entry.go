@@ -215,7 +215,7 @@ func (e *entry) opened() {
 	l.reportTo(e.shard, connected)
 	hp.refusal, hp.rejected = nil, false
 	hp.noteLogin(nil)
-	hp.seat.LoginEnded(true)
+	hp.seat.LoggedIn(connected.At.Sub(e.dialled))
 	if l.shares {
 		hp.sibling.of.logins.Add(1)
 	}

@@ -11,6 +11,7 @@ package permits
 import (
 	"maps"
 	"sync"
+	"time"
 
 	"fencepost/internal/mono"
 )
@@ -37,8 +38,9 @@ type server struct {
 	// Every account is under fleet, and those that listen are under listeners too.
 	fleet, listeners *limit
 	divideAt         mono.Time // when the shares are out of date
-	logins           int       // that are under way for queries
-	demand           int       // as of the last division, within the member's own limits
+	quickestLogin    time.Duration
+	logins           int // that are under way for queries
+	demand           int // as of the last division, within the member's own limits
 }
 
 // NewLedger makes a Ledger without limits.

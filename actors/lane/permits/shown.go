@@ -80,13 +80,20 @@ func (a *account) noteClosed() {
 	}
 }
 
-// LoginEnded takes any login but one for which Refused has returned true.
-func (s *Seat) LoginEnded(hasSucceeded bool) {
+// LoginFailed takes any failed login but one for which Refused has returned true.
+func (s *Seat) LoginFailed() {
 	s.ledger.mu.Lock()
 	defer s.ledger.mu.Unlock()
 	s.account.starvedSince = 0
-	if !hasSucceeded {
-		return
+}
+
+// LoggedIn takes a login that has succeeded.
+func (s *Seat) LoggedIn(took time.Duration) {
+	s.ledger.mu.Lock()
+	defer s.ledger.mu.Unlock()
+	s.account.starvedSince = 0
+	if v := s.account.server; v.quickestLogin == 0 || took < v.quickestLogin {
+		v.quickestLogin = took
 	}
 	for _, l := range s.account.limits {
 		if l.hasGivenUp() {

@@ -21,13 +21,13 @@ const (
 
 // Connection describes a connection that no client holds.
 type Connection struct {
-	Idle  time.Duration // 0 if it comes to rest now
-	Age   time.Duration
-	Login time.Duration // how long that took
+	Idle time.Duration // 0 if it comes to rest now
+	Age  time.Duration
 }
 
-func (c Connection) hasHadItsTurn() bool {
-	return c.Age >= min(max(loginsPerTurn*c.Login, shortestTurn), longestTurn)
+// turn goes by the quickest login. Many logins at once slow each other, which would make turns longest when most pools wait.
+func (v *server) turn() time.Duration {
+	return min(max(loginsPerTurn*v.quickestLogin, shortestTurn), longestTurn)
 }
 
 // Yield reports whether the lane must close a connection. While isAsked, it must go on showing each connection that comes to rest, and
@@ -64,7 +64,7 @@ func (s *Seat) claimants(l *limit, c Connection) int {
 		last = wantsMore
 	case a.held() > max(a.share, 1):
 		last = belowShare
-	case c.Idle >= Pause && waited >= Pause, c.hasHadItsTurn() && waited >= 3*Pause:
+	case c.Idle >= Pause && waited >= Pause, c.Age >= l.server.turn() && waited >= 3*Pause:
 		last = starved
 	default:
 		return 0
