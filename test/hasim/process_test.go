@@ -441,8 +441,8 @@ func (w *process) stop() {
 	}
 	key := lane.PoolKey{Database: "db", ServerUser: "u"}
 	for _, s := range w.servers {
-		if pool, db := w.budgets.For(key, s.addr, w.spec.Load()); pool.Used() != 0 || db.Used() != 0 {
-			w.problem("%s: %d permits of the pool and %d of the database are never given back", s, pool.Used(), db.Used())
+		if pool, db := w.budgets.PoolUsed(key.On(s.addr)), w.budgets.DatabaseUsed(key.Database); pool != 0 || db != 0 {
+			w.problem("%s: %d permits of the pool and %d of the database are never given back", s, pool, db)
 		}
 	}
 	w.group.Stop()
