@@ -215,7 +215,7 @@ func (e *entry) opened() {
 	l.reportTo(e.shard, connected)
 	hp.refusal, hp.rejected = nil, false
 	hp.noteLogin(nil)
-	hp.seat.LoggedIn(connected.At.Sub(e.dialled))
+	hp.seat.LoggedIn(time.Since(e.dialled)) // A busy loop's clock may not have moved since.
 	if l.shares {
 		hp.sibling.of.logins.Add(1)
 	}

@@ -64,7 +64,7 @@ func (g *Ledger) server(host string) *server {
 	if known := g.servers[host]; known != nil {
 		return known
 	}
-	v := &server{ledger: g, accounts: map[Pool]*account{}}
+	v := &server{ledger: g, accounts: map[Pool]*account{}, quickestLogin: longestTurn}
 	v.fleet = v.limit(ofFleet, "")
 	v.listeners = &limit{server: v, scope: ofListeners}
 	v.setFleetLimit(host)

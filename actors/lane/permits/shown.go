@@ -92,9 +92,8 @@ func (s *Seat) LoggedIn(took time.Duration) {
 	s.ledger.mu.Lock()
 	defer s.ledger.mu.Unlock()
 	s.account.starvedSince = 0
-	if v := s.account.server; v.quickestLogin == 0 || took < v.quickestLogin {
-		v.quickestLogin = took
-	}
+	v := s.account.server
+	v.quickestLogin = min(v.quickestLogin, took)
 	for _, l := range s.account.limits {
 		if l.hasGivenUp() {
 			l.shown = nil
