@@ -11,7 +11,7 @@ func (w *Witness) traceBusyStreams(before, primary role.Observation) {
 	if serverOf(before) != serverOf(primary) {
 		return
 	}
-	for _, h := range w.hosts {
+	for _, h := range w.hostsInOrder() {
 		keepsStep := before.Flushed <= h.stream.To && h.stream.To <= primary.Flushed
 		if h.mayStreamFrom(primary) && h.stream.hasBroughtWAL() && keepsStep {
 			h.stream.Source = serverOf(primary)
@@ -23,7 +23,7 @@ func (w *Witness) traceBusyStreams(before, primary role.Observation) {
 // also be a WAL sender for each receiver.
 func (w *Witness) traceIdleStreams(primary role.Observation) {
 	spareSenders := primary.PrimarySenders
-	for _, h := range w.hosts {
+	for _, h := range w.hostsInOrder() {
 		if h.last.Receiver != 0 {
 			spareSenders += h.last.Senders - 1
 		}
@@ -31,7 +31,7 @@ func (w *Witness) traceIdleStreams(primary role.Observation) {
 	if spareSenders < 0 {
 		return
 	}
-	for _, h := range w.hosts {
+	for _, h := range w.hostsInOrder() {
 		if h.mayStreamFrom(primary) && h.stream.To == primary.Flushed {
 			h.stream.Source = serverOf(primary)
 		}
@@ -40,7 +40,7 @@ func (w *Witness) traceIdleStreams(primary role.Observation) {
 
 // recountIdleStreams runs when a standby answers for the first time. Its sender may have been counted for another standby.
 func (w *Witness) recountIdleStreams() {
-	for _, h := range w.hosts {
+	for _, h := range w.hostsInOrder() {
 		if !h.stream.hasBroughtWAL() {
 			h.stream.Source = Server{}
 		}

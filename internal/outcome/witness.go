@@ -131,6 +131,13 @@ func (w *Witness) host(name role.Host) *watchedHost {
 	return w.hosts[name]
 }
 
+func (w *Witness) hostsInOrder() (hosts []*watchedHost) {
+	for _, name := range slices.Sorted(maps.Keys(w.hosts)) {
+		hosts = append(hosts, w.hosts[name])
+	}
+	return hosts
+}
+
 // Keep forgets the hosts that are no longer listed.
 func (w *Witness) Keep(isListed func(role.Host) bool) {
 	maps.DeleteFunc(w.hosts, func(name role.Host, _ *watchedHost) bool { return !isListed(name) })
@@ -145,8 +152,7 @@ func (w *Witness) Testify(present, lost Server, asked time.Time) (t Testimony) {
 	ranSideBySide := presentRun.firstAnswered.Before(lostRun.lastAsked) // An address may have moved from one to the other.
 	t.IsSameHost = t.IsSameCluster && presentRun.host == lostRun.host && !ranSideBySide
 	t.Kept = lostRun.flushed
-	for _, name := range slices.Sorted(maps.Keys(w.hosts)) {
-		h := w.hosts[name]
+	for _, h := range w.hostsInOrder() {
 		if h.promotedTo == present {
 			t.SawPromotion = true
 			t.HasForked = t.HasForked || h.hasForked
