@@ -48,8 +48,9 @@ type link struct {
 	end     context.CancelFunc
 	work    sync.WaitGroup // the goroutines of this link
 
-	announcing sync.Mutex // held while UpdateNode runs
-	began      []byte     // the metadata at the beginning, or earlier
+	// announcing holds a token while UpdateNode runs. A wait for a mutex would stop the clock of a simulation.
+	announcing chan struct{}
+	began      []byte // the metadata at the beginning, or earlier
 
 	asked time.Time // when who sent a packet was joined last; see joinSender
 }
@@ -71,6 +72,7 @@ const (
 func open(cfg *Config, s *store, keys *memberlist.Keyring, logs io.Writer, send func(any)) (*link, error) {
 	logger := log.New(logs, "", 0)
 	l := &link{store: s, began: *s.meta.Load(), send: send, packets: make(chan packet, maxPackets), log: logger}
+	l.announcing = make(chan struct{}, 1)
 	bound, err := cfg.Transport(logger)
 	if err != nil {
 		return nil, fmt.Errorf("listen for the fleet on %s: %w", cfg.Bind, err)
@@ -217,8 +219,8 @@ func (l *link) sendOnStream(node *memberlist.Node, message []byte, streams chan 
 // metadata could come out as the later one.
 func (l *link) announce() {
 	l.start(func() {
-		l.announcing.Lock()
-		defer l.announcing.Unlock()
+		l.announcing <- struct{}{}
+		defer func() { <-l.announcing }()
 		_ = l.list.UpdateNode(time.Second)
 	})
 }
