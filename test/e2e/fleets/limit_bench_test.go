@@ -35,40 +35,45 @@ func BenchmarkFleetLimitMoves(b *testing.B) {
 	report(b, "move", moves)
 }
 
-// BenchmarkFleetLimitFailover measures the time from the crash of the primary until the first client, and every client, of the only busy
-// member has written again.
+// BenchmarkFleetLimitFailover measures the pause of the first and the last client of the only busy member. Failovers with and without
+// the limit take turns, so that other load on the machine affects both alike.
 func BenchmarkFleetLimitFailover(b *testing.B) {
-	for _, limit := range []int{0, serverLimit} {
-		b.Run(fmt.Sprint("limit=", limit), func(b *testing.B) {
-			ctx := b.Context()
-			l := startLimited(b, 3, limit)
-			old, next := l.Servers[0], l.Servers[1]
-			var untilFirst, untilAll []time.Duration
-			for b.Loop() {
-				clients := l.Write("transaction", mostOfLimit, l.Members[0].Addr)
-				b.Cleanup(clients.End)
-				Must(b, clients.Await(ctx, old.Port, time.Now().Add(time.Second)))
-				crashed := time.Now()
-				Must(b, old.Stop(ctx, pgcluster.Immediate))
-				Must(b, next.Promote(ctx))
-				Must(b, clients.Await(ctx, next.Port, crashed))
-				clients.End()
-
-				var pauses []time.Duration
-				hasWritten := map[string]bool{}
-				for _, a := range clients.Acks() {
-					if a.Port == next.Port && !hasWritten[a.Who] {
-						hasWritten[a.Who] = true
-						pauses = append(pauses, a.At.Sub(crashed))
-					}
-				}
-				untilFirst = append(untilFirst, slices.Min(pauses))
-				untilAll = append(untilAll, slices.Max(pauses))
-				Must(b, l.Mend(ctx))
-				old, next = next, old
-			}
-			report(b, "first", untilFirst)
-			report(b, "all", untilAll)
-		})
+	l := startLimited(b, 3, 0)
+	first, last := map[int][]time.Duration{}, map[int][]time.Duration{}
+	for b.Loop() {
+		for _, limit := range []int{0, serverLimit, serverLimit, 0} {
+			l.reload(limit)
+			pauses := l.failOver()
+			first[limit] = append(first[limit], slices.Min(pauses))
+			last[limit] = append(last[limit], slices.Max(pauses))
+		}
 	}
+	for limit := range first {
+		report(b, fmt.Sprintf("limit%d-first", limit), first[limit])
+		report(b, fmt.Sprintf("limit%d-last", limit), last[limit])
+	}
+}
+
+// failOver returns for each client the time from the crash of the primary to its first write on the new one.
+func (l limited) failOver() (pauses []time.Duration) {
+	ctx := l.t.Context()
+	old := l.Primary()
+	next := l.Servers[1-slices.Index(l.Servers, old)]
+	clients := l.Write("transaction", mostOfLimit, l.Members[0].Addr)
+	defer clients.End()
+	Must(l.t, clients.Await(ctx, old.Port, time.Now().Add(time.Second)))
+	crashed := time.Now()
+	Must(l.t, old.Stop(ctx, pgcluster.Immediate))
+	Must(l.t, next.Promote(ctx))
+	Must(l.t, clients.Await(ctx, next.Port, crashed))
+
+	hasWritten := map[string]bool{}
+	for _, a := range clients.Acks() {
+		if a.Port == next.Port && !hasWritten[a.Who] {
+			hasWritten[a.Who] = true
+			pauses = append(pauses, a.At.Sub(crashed))
+		}
+	}
+	Must(l.t, l.Mend(ctx))
+	return pauses
 }
