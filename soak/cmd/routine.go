@@ -31,6 +31,7 @@ more than docs/dev/soak.md allows. Run it in the root of the repository.`,
 	f.IntVar(&o.FailoverEvery, "failover-every", o.FailoverEvery, "how many steps come between two failovers; 0: no failovers")
 	f.Uint64Var(&o.Seed, "seed", o.Seed, "seed of the order of the steps and of the requests; their timing does not repeat")
 	f.DurationVar(&o.Linger, "linger", o.Linger, "drain_linger of the members; 0: what init writes")
+	f.IntVar(&o.Limit, "limit", o.Limit, "fleet_max_server_connections; 0: none")
 	f.StringVar(&o.Binary, "binary", o.Binary, "program of Fencepost; empty: built from this module")
 	f.BoolVar(&o.PgBouncer, "pgbouncer", o.PgBouncer, "three PgBouncers in place of the members; needs -steps restart and -failover-every 0")
 	f.StringVar(&o.OutDir, "out", o.OutDir, "folder for the logs and the list of failed requests; empty: none")

@@ -70,7 +70,7 @@ func newLab(o Options) *lab {
 		options:  o,
 		random:   rand.New(rand.NewPCG(o.Seed, 0)),
 		began:    time.Now(),
-		record:   &record{book: ledger.NewBook(), found: ledger.Found{}},
+		record:   &record{limit: o.Limit, book: ledger.NewBook(), found: ledger.Found{}},
 		stopLoad: func() {},
 	}
 }

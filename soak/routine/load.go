@@ -46,6 +46,7 @@ func (l *lab) startLoad(ctx context.Context) {
 	for _, a := range applications {
 		l.load.Go(func() { l.drive(ctx, a) })
 	}
+	l.startCensus(ctx)
 	l.startWorkers(ctx)
 }
 

@@ -47,6 +47,8 @@ type stage struct {
 	sharedLocks   int // how often a job got the lock while another was at work
 	lostCancels   []error
 	members       int           // the most at one time
+	connections   int           // of pools and listeners: the most at one time at one server
+	hasOldMember  bool          // of the last release, which does not know the fleet's limit
 	pause         time.Duration // the longest for which a switchover had to keep writes waiting
 	logins        logins
 	pagesNotGreen []string
@@ -62,6 +64,7 @@ type subscription struct {
 // record is all that the verdict and the report know of a run. They read it after the load has stopped.
 type record struct {
 	clients       []*client // only for the operator's goroutine
+	limit         int       // fleet_max_server_connections; 0: none
 	book          *ledger.Book
 	found         ledger.Found
 	subscriptions figures.List[subscription]
@@ -138,6 +141,18 @@ func (r *record) countMembers(n int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.current().members = max(r.current().members, n)
+}
+
+func (r *record) countConnections(n int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.current().connections = max(r.current().connections, n)
+}
+
+func (r *record) noteOldMember() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.current().hasOldMember = true
 }
 
 func (r *record) addPause(d time.Duration) {

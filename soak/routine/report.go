@@ -26,6 +26,7 @@ func (r *record) report() string {
 	var kinds []string
 	catalogLogins := map[string]int{}
 	otherLogins := map[string]int{}
+	connections := map[string]int{}
 	sharedLocks := 0
 	for _, s := range r.stages {
 		if !slices.Contains(kinds, s.name) {
@@ -33,6 +34,7 @@ func (r *record) report() string {
 		}
 		catalogLogins[s.name] += s.logins.catalog
 		otherLogins[s.name] += s.logins.other
+		connections[s.name] = max(connections[s.name], s.connections)
 		sharedLocks += s.sharedLocks
 	}
 	table := figures.Table{Head: append([]string{"client", "by", "requests", "checkout ms"}, kinds...), FirstNumber: 2}
@@ -41,6 +43,7 @@ func (r *record) report() string {
 	}
 	table.Add(countsRow("server logins: catalogs", catalogLogins, kinds)...)
 	table.Add(countsRow("server logins: other", otherLogins, kinds)...)
+	table.Add(countsRow("most connections at a server", connections, kinds)...)
 	_, unknown, acknowledged := r.book.Count()
 	return "Failed requests by step. Those in parentheses do not fail the run.\n\n" + table.Text("") +
 		fmt.Sprintf("\nWrites: %d acknowledged, %d with an unknown outcome, %d lost, doubled or otherwise wrong. Two holders of one lock: %d times.",

@@ -23,6 +23,7 @@ type Options struct {
 	FailoverEvery int           // how many steps come between two failovers; 0: there are none
 	Seed          uint64        // of the order of the steps, and of the requests
 	Linger        time.Duration // drain_linger; 0: what init writes
+	Limit         int           // fleet_max_server_connections; 0: none, as always with PgBouncer
 	Binary        string        // Fencepost's program; "": built from this module
 	PgBouncer     bool          // whether PgBouncers take the place of the members
 	OutDir        string        // for the logs and the failed requests; "": none
@@ -31,13 +32,14 @@ type Options struct {
 
 // DefaultOptions do each kind of step once.
 func DefaultOptions() Options {
-	return Options{Steps: stepNames(), FailoverEvery: 4, Seed: 1, Linger: 12 * time.Second, OutDir: "out/routine", Out: io.Discard}
+	return Options{Steps: stepNames(), FailoverEvery: 4, Seed: 1, Linger: 12 * time.Second, Limit: 80, OutDir: "out/routine", Out: io.Discard}
 }
 
 func (o Options) check() error {
 	var wrong figures.Problems
 	wrong.If(len(o.Steps) == 0, "-steps is empty")
 	wrong.If(o.Count < 0 || o.FailoverEvery < 0 || o.Linger < 0, "-count, -failover-every and -linger must not be negative")
+	wrong.If(o.Limit < 0, "-limit must not be negative")
 	for _, name := range o.Steps {
 		wrong.Unless(slices.Contains(stepNames(), name), "there is no step %q; the steps are %v", name, stepNames())
 	}
@@ -49,6 +51,9 @@ func (o Options) check() error {
 // Run does the steps, prints the report and returns the problems of the verdict. An error means that there is no verdict.
 // The working directory must be the root of the repository.
 func Run(ctx context.Context, o Options) (_ figures.Problems, err error) {
+	if o.PgBouncer {
+		o.Limit = 0
+	}
 	l := newLab(o)
 	defer func() { err = errors.Join(err, l.close()) }()
 	defer try.Catch(&err)

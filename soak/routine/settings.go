@@ -45,6 +45,9 @@ func (l *lab) runInit(ctx context.Context) {
 		"drain_linger":            l.linger.String(),
 		"unix_socket_dir":         l.dir, // This keeps the run apart from everything else on this machine.
 	}})
+	if l.options.Limit > 0 {
+		l.edit(product.Settings{"fleet": {"fleet_max_server_connections": l.options.Limit}})
+	}
 }
 
 // duration returns a setting of [fencepost], or 0 if it is not set.
@@ -69,10 +72,12 @@ func (l *lab) settingsOf(m *member) product.Settings {
 	return settings
 }
 
-// removeUnknown removes the keys of [fencepost] that an older program would refuse.
+// removeUnknown removes the keys of [fencepost] and [fleet] that an older program would refuse.
 func removeUnknown(binary string, settings product.Settings) {
 	example := string(try.Get(exec.Command(binary, "example").Output()))
-	maps.DeleteFunc(settings["fencepost"], func(key string, _ any) bool { return !strings.Contains(example, key+" =") })
+	isUnknown := func(key string, _ any) bool { return !strings.Contains(example, key+" =") }
+	maps.DeleteFunc(settings["fencepost"], isUnknown)
+	maps.DeleteFunc(settings["fleet"], isUnknown)
 }
 
 // edit makes one change in the file.

@@ -85,6 +85,7 @@ func (l *lab) restart(ctx context.Context) {
 // between gives the old one clients of every pool.
 func (l *lab) upgrade(ctx context.Context) {
 	m := l.members[l.nextInTurn()]
+	l.record.noteOldMember()
 	l.restartMember(ctx, m, l.released)
 	l.restart(ctx)
 	l.finishStage(ctx)
@@ -93,6 +94,7 @@ func (l *lab) upgrade(ctx context.Context) {
 	l.jobsMayRun.Lock()
 	defer l.jobsMayRun.Unlock()
 	l.beginStage("old stops", sparesNobody)
+	l.record.noteOldMember()
 	l.restartMember(ctx, m, l.present)
 }
 

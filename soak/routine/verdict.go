@@ -57,6 +57,17 @@ func (r *record) problems() (p figures.Problems) {
 			p = append(p, s.name+": "+problem)
 		}
 	}
+	return append(p, r.problemsWithLimit()...)
+}
+
+func (r *record) problemsWithLimit() (p figures.Problems) {
+	if r.limit == 0 {
+		return nil
+	}
+	for _, s := range r.stages {
+		p.If(s.connections == 0, "%s: no connection was counted at any server", s.name)
+		p.If(s.connections > r.limit && !s.hasOldMember, "%s: a server had %d connections, more than the limit of %d", s.name, s.connections, r.limit)
+	}
 	return p
 }
 

@@ -19,10 +19,11 @@ type sample struct {
 }
 
 func newSample(p promise) sample {
-	s := sample{record: newLab(Options{}).record}
+	s := sample{record: newLab(Options{Limit: 90}).record}
 	s.configured = s.addClient("pool", route{name: "list"}, true)
 	s.defaults = s.addClient("pool", route{name: "list"}, false)
 	s.begin("step", p)
+	s.countConnections(90)
 	s.addRequest(s.configured, 2*time.Second, nil)
 	s.write = s.book.Begin(0, s.configured.number, 1)
 	s.book.Set(s.write, ledger.Present)
@@ -66,6 +67,8 @@ func TestVerdictCatchesEachFault(t *testing.T) {
 			s.addRequest(s.defaults, 3*time.Second, nil)
 			s.addRequest(s.configured, 3001*time.Millisecond, nil)
 		}, ifConfigured, "waited 3.001s"},
+		{"over the limit", func(s sample) { s.countConnections(91) }, always, "91 connections"},
+		{"nothing counted", func(s sample) { s.current().connections = 0 }, always, "no connection was counted"},
 		{"lost write", func(s sample) { delete(s.found, s.write) }, always, string(ledger.Lost)},
 		{"doubled write", func(s sample) { s.found[s.write] = ledger.Rows{Count: 2, Of: 1} }, always, string(ledger.Doubled)},
 		{"denied write", func(s sample) { s.book.Set(s.write, ledger.Absent) }, always, string(ledger.Revived)},
