@@ -125,7 +125,7 @@ func becauseOfLimit(limit string) string { return " because " + limit + " is rea
 func adviceAtLimit(limit string) string {
 	whoHasThem := "SHOW POOLS and SHOW HOLDERS say who has the connections."
 	if limit == "fleet_max_server_connections" {
-		whoHasThem = "SHOW FLEET has each member's demand and share. A missing member keeps a share until you DISMISS it."
+		whoHasThem = "SHOW FLEET has each member's demand and share. A missing member can keep a share, so DISMISS it if it is stopped."
 	}
 	return "Raise " + limit + " if the server has capacity to spare; a higher pool_size does not help. " + whoHasThem
 }

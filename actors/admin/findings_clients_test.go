@@ -119,7 +119,7 @@ func TestWaitAtASharedLimitNamesIt(t *testing.T) {
 		headline, advice string
 	}{
 		{ofFleet, brief, "wait because " + ofFleet, "SHOW FLEET has"},
-		{ofFleet, nil, "wait because " + ofFleet, "Raise " + ofFleet},
+		{ofFleet, nil, "wait because " + ofFleet, "SHOW FLEET has"},
 		{ofFleet, idle, "wait: the pool is held by", "KILL_CLIENT"},
 		{"max_db_connections", brief, "wait because max_db_connections", "!SHOW FLEET has"},
 	} {
@@ -135,7 +135,8 @@ func TestWaitAtASharedLimitNamesIt(t *testing.T) {
 				l.rows[0].Stall = lane.Stall{Clients: 3, Longest: 2 * time.Second, Why: pgerr.QueryWaitTimeout(time.Second), Limit: c.limit}
 				l.rows[0].Spec.Size = 20
 			})
-			has(t, p.leadsWith(t, "Clients of database app "+c.headline), c.limit+" is reached", c.advice, "!Raise pool_size", "!quick_pool_size")
+			has(t, p.leadsWith(t, "Clients of database app "+c.headline), c.limit+" is reached", "Raise "+c.limit, c.advice,
+				"!Raise pool_size", "!quick_pool_size")
 		})
 	}
 }

@@ -124,6 +124,7 @@ func (all *findings) addFullPool(p *PoolRow, c *Crowd) {
 	case c.blamesLimit(): // The connections of quick_pool_size would count against the limit too.
 	case c.limit != "":
 		f.fact("The pool cannot grow%s.", becauseOfLimit(c.limit))
+		f.step("%s", adviceAtLimit(c.limit))
 	case p.IsCongested():
 		f.fact("Quick transactions may overtake. They can get up to %s (quick_pool_size), and have %d now.",
 			prose.Count(p.Spec.Quick, "extra connection"), p.Extras)

@@ -37,7 +37,6 @@ func (e *Error) WithHolders(counts string, pinned, withoutSync bool) *Error {
 	if withoutSync {
 		c.Detail += " A client without sync keeps its connection because it has prepared or run a statement and has sent no Sync since."
 	}
-	c.Hint += " SHOW HOLDERS names the clients."
 	return &c
 }
 
