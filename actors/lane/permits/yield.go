@@ -14,6 +14,8 @@ const (
 	loginsPerTurn = 20
 	shortestTurn  = 250 * time.Millisecond
 	longestTurn   = 2 * time.Second
+	// At most one in placesPerLogin places should be changing hands at a time.
+	placesPerLogin = 5
 
 	// askEvery is how often a limit that lacks places looks for holders that have not been asked.
 	askEvery = 50 * time.Millisecond
@@ -25,8 +27,12 @@ type Connection struct {
 	Age  time.Duration
 }
 
-// turn goes by the quickest login. Many logins at once slow each other, which would make turns longest when most pools wait.
-func (v *server) turn() time.Duration {
+// turn goes by the server's quickest login. Logins slow each other down, so few turns end while many logins are under way.
+func (l *limit) turn() time.Duration {
+	v := l.server
+	if l.leaving+v.logins > l.size/placesPerLogin {
+		return longestTurn
+	}
 	return min(max(loginsPerTurn*v.quickestLogin, shortestTurn), longestTurn)
 }
 
@@ -64,7 +70,7 @@ func (s *Seat) claimants(l *limit, c Connection) int {
 		last = wantsMore
 	case a.held() > max(a.share, 1):
 		last = belowShare
-	case c.Idle >= Pause && waited >= Pause, c.Age >= l.server.turn() && waited >= 3*Pause:
+	case c.Idle >= Pause && waited >= Pause, c.Age >= l.turn() && waited >= 3*Pause:
 		last = starved
 	default:
 		return 0
