@@ -199,3 +199,28 @@ func TestAStandbyHasItsOwnLimit(t *testing.T) {
 		}
 	})
 }
+
+// A pool whose share is pinned gets turns with one more connection. If that is kept too, it gets no further one.
+func TestPinnedShareStarvesNobody(t *testing.T) {
+	onLoops(t, func(r *rig) {
+		r.spec = r.newSpec(6)
+		r.spec.ServerLimit = 4
+		clients := r.clientsOf(key, 5)
+		for _, p := range clients[:2] {
+			p.ask()
+			p.take()
+		}
+		busy := append(r.clientsOf(tenantKey(0, 0), 4), r.clientsOf(tenantKey(1, 0), 4)...)
+		defer repeat(busy, 10*time.Millisecond, 0, 14*time.Second)()
+		r.sleep(time.Second)
+		if waits := repeat(clients[2:], 10*time.Millisecond, 0, 5*time.Second)(); len(waits) < 50 {
+			r.t.Errorf("%d transactions beside the pinned clients", len(waits))
+		}
+		r.sleep(time.Second)
+		for _, p := range clients[2:] {
+			p.ask()
+		}
+		r.sleep(4 * time.Second)
+		r.wantHeld("stuck", key, 3)
+	})
+}

@@ -33,6 +33,9 @@ type account struct {
 	share  int
 	// starvedSince outlasts a login for which the server had no room, so that the pool keeps its place in the queue.
 	starvedSince mono.Time
+
+	movedAt   mono.Time // when a connection last came to rest, was opened or was closed
+	wasHelped bool      // it has got a permit for being stuck, and nothing has moved since
 }
 
 func (v *server) account(p Pool, dbName string) *account {

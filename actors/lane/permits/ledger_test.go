@@ -78,7 +78,7 @@ func useRandomly(t *testing.T, seed uint64) {
 func (l *fakeLane) act(r *rand.Rand) {
 	switch n := r.IntN(12); {
 	case n < 4:
-		if l.Acquire(Want{Demand: r.IntN(5), NeedsLogin: r.IntN(8) == 0}) {
+		if l.Acquire(Want{Demand: r.IntN(5), HasWaitedLong: r.IntN(2) == 0, NeedsLogin: r.IntN(8) == 0}) {
 			l.held++
 		}
 	case n == 4:
@@ -87,7 +87,7 @@ func (l *fakeLane) act(r *rand.Rand) {
 		l.Decline()
 	case n == 6:
 		time.Sleep(time.Duration(r.IntN(900)) * time.Millisecond)
-		l.Report(r.IntN(5), r.IntN(2))
+		l.Report(r.IntN(5), r.IntN(2), 0)
 	case n == 7:
 		l.ledger.SetFleetLimits(nil, r.IntN(9)-1)
 	case l.held == 0:
@@ -131,7 +131,7 @@ func Benchmark5000Pools(b *testing.B) {
 	b.Run("turn", func(b *testing.B) {
 		for b.Loop() {
 			l := <-holders
-			l.Report(1, 0)
+			l.Report(1, 0, 0)
 			l.Yield(Connection{Age: longestTurn})
 			l.Release()
 			acquire(l)

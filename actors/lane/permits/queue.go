@@ -4,6 +4,9 @@ import (
 	"cmp"
 	"container/heap"
 	"slices"
+	"time"
+
+	"fencepost/internal/mono"
 )
 
 // rank is how badly a waiting seat needs a permit. Lower ranks are served first, and equal ones in the order in which they came.
@@ -93,12 +96,13 @@ func (s *Seat) withdraw() {
 
 // rerank ranks each waiting seat as if those before it had been served, so that a pool claims no more for having several event loops.
 func (a *account) rerank() {
-	ahead := 0
+	ahead, hasStarved := 0, false
 	for _, s := range a.seats {
 		switch {
 		case s.waitsAt == nil:
 			continue
-		case s.want.NeedsLogin, a.own().used+ahead == 0:
+		case s.want.NeedsLogin, a.own().used+ahead == 0, !hasStarved && s.isStuck():
+			hasStarved = true
 			s.setRank(starved)
 		case s.waitsAt.scope != ofPool && a.held()+ahead < a.share:
 			s.setRank(belowShare)
@@ -108,6 +112,19 @@ func (a *account) rerank() {
 		ahead++
 	}
 }
+
+// StuckAfter is how long clients wait in a pool whose connections all stay with their holders, before it counts as having none.
+const StuckAfter = time.Second
+
+// isStuck holds for one permit only. Otherwise a pool whose clients wait for a lock would take all places, one after another.
+func (s *Seat) isStuck() bool {
+	a := s.account
+	isAtSharedLimit := s.waitsAt != nil && s.waitsAt.scope != ofPool
+	standsStill := s.want.HasWaitedLong && a.own().used > 0 && s.ledger.now.Sub(a.movedAt) >= StuckAfter
+	return isAtSharedLimit && standsStill && !a.wasHelped
+}
+
+func (a *account) noteMove(at mono.Time) { a.movedAt, a.wasHelped = at, false }
 
 func (s *Seat) setRank(r rank) {
 	if r == s.rank {
@@ -151,6 +168,10 @@ func nextToServe(limits []*limit) (next *Seat) {
 }
 
 func (s *Seat) take() {
+	if s.isStuck() {
+		s.account.wasHelped = true
+	}
+	s.account.movedAt = s.ledger.now
 	s.dequeue()
 	s.dropKept()
 	s.account.count(1)

@@ -21,6 +21,8 @@ type Want struct {
 	Demand int
 	// NeedsLogin says that none of the pool's open connections would help.
 	NeedsLogin bool
+	// HasWaitedLong says that a client has waited for StuckAfter.
+	HasWaitedLong bool
 	// IsOverdue allows a place of the reserve.
 	IsOverdue bool
 }
@@ -146,18 +148,22 @@ func (s *Seat) decline() {
 func (s *Seat) Release() {
 	s.ledger.lock()
 	defer s.ledger.unlock()
+	s.account.noteMove(s.ledger.now)
 	s.countLeaving(-min(s.leaving, 1)) // If it is that of another connection, one fewer is needed all the same.
 	s.account.count(-1)
 	serve(s.account.limits...)
 }
 
 // Report tells the ledger of the lane's demand, and how many of its connections have been idle for IdleAfter. A lane calls it about once
-// a second while it has connections, and more often while it waits.
-func (s *Seat) Report(demand, unused int) {
+// a second while it has connections, and more often while it waits. movedAt is when a connection last came to rest.
+func (s *Seat) Report(demand, unused int, movedAt mono.Time) {
 	s.ledger.lock()
 	defer s.ledger.unlock()
 	s.setDemand(demand)
 	s.unused = unused
+	if movedAt > s.account.movedAt {
+		s.account.noteMove(movedAt)
+	}
 	if s.ledger.now >= s.keptUntil {
 		serve(s.dropKept()...)
 	}

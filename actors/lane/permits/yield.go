@@ -68,7 +68,7 @@ func (s *Seat) claimants(l *limit, c Connection) int {
 		last = starved
 	case c.Idle >= IdleAfter:
 		last = wantsMore
-	case a.held() > max(a.share, 1):
+	case a.held() > max(a.share, 1) && c.Age >= shortestTurn:
 		last = belowShare
 	case c.Idle >= Pause && waited >= Pause, c.Age >= l.turn() && waited >= 3*Pause:
 		last = starved
