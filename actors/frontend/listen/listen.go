@@ -12,6 +12,7 @@ import (
 	"fencepost/internal/conversation"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/request"
+	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
 
@@ -32,6 +33,7 @@ type Channels struct {
 
 	changed  bool // by a LISTEN, perhaps, since the server was last asked
 	withheld bool // the client lacks the ReadyForQuery of its transaction: from withholdReady to SendReady
+	mayFail  bool // that transaction has only changed channels, so a refusal may take the place of the ReadyForQuery
 
 	// UNLISTEN in the transaction under way. Names are in the client's encoding, and "" is all channels.
 	said    []string // in what was sent and is not answered
@@ -133,14 +135,31 @@ func (l *Channels) noteAnswers(seen *backend.Seen) {
 
 // withholdReady returns an answer without its ReadyForQuery if that ends a transaction that may have added a channel to others.
 // Until the new channel is handed over, its notifications and those of the others come by two connections, in no common order.
-// So the client must not take the LISTEN for finished before.
+// So the client must not take the LISTEN for finished before. A LISTEN on its own waits too, so that a refusal is its answer.
 func (l *Channels) withholdReady(answers conversation.Answers, ends bool) conversation.Answers {
-	mayHaveAddedChannel := l.changed && len(l.channels) > 0
-	if !ends || !mayHaveAddedChannel {
+	if !ends || !l.changed {
+		return answers
+	}
+	l.mayFail = hasOnlyChangedChannels(l.lease)
+	if len(l.channels) == 0 && !l.mayFail {
 		return answers
 	}
 	l.withheld = true
 	return answers[:len(answers)-1]
+}
+
+// hasOnlyChangedChannels reports whether the last transaction was one request with nothing but LISTEN and UNLISTEN.
+func hasOnlyChangedChannels(held *relay.Lease) bool {
+	sent, isKept := held.Journal.Transaction()
+	if !isKept {
+		return false
+	}
+	only := held.ReadRequest(sent)
+	if only.Len != len(sent) || len(only.Statements) != 1 {
+		return false
+	}
+	facts := only.Statements[0].Facts
+	return facts.May(sqltext.Listens) && len(facts.Session.Channels) == int(facts.Statements)
 }
 
 // SendReady sends the ReadyForQuery that was withheld.
@@ -263,6 +282,7 @@ func (l *Channels) Heard(m any) *pgerr.Error {
 		l.confirmed = l.confirmed || m.ID == l.id
 	case *channels.Refused:
 		if m.ID == l.id {
+			l.withheld = l.withheld && !l.mayFail
 			return m.Err
 		}
 	case *channels.Notified:
