@@ -30,7 +30,11 @@ func (l *listener) checkRoom() {
 		l.step(registry.Connected{}) // The client's own connection is the one place.
 		return
 	}
-	l.roomCheck = &roomCheck{needed: min(listeners, placesForQueries) - pooled}
+	places := min(listeners, placesForQueries)
+	if limit := l.spec.ServerLimit; limit > 0 {
+		places = min(places, limit+1) // The pools cannot use more, and one place is for other programs.
+	}
+	l.roomCheck = &roomCheck{needed: places - pooled}
 	l.ask(countsPlaces, room.FreePlacesQuery)
 }
 

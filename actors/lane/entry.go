@@ -214,7 +214,6 @@ func (e *entry) opened() {
 	e.state = fresh // nothing between this and the report may fail: stop relies on it
 	l.reportTo(e.shard, connected)
 	hp.refusal, hp.rejected = nil, false
-	hp.noteLogin(nil)
 	hp.seat.LoggedIn(time.Since(e.dialled)) // A busy loop's clock may not have moved since.
 	if l.shares {
 		hp.sibling.of.logins.Add(1)
@@ -344,7 +343,6 @@ func (e *entry) dialFailed(m *backend.DialFailed) {
 		if !e.slot.IsExtra() {
 			hp.refusal, hp.rejected = m.Err, m.Rejected
 		}
-		hp.noteLogin(m.Cause)
 		hp.quickPool().extras.noteFailedLogin(l.now(), !e.slot.IsExtra() && pgerr.OutOfResources(m.Err.Code))
 	}
 	answer := hp.answer(m)

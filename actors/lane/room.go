@@ -52,10 +52,3 @@ func (e *entry) giveTo(c *room.Claim) bool {
 	e.hp.step(pool.Retire{Slot: e.slot, Why: pool.WhyYielded})
 	return true
 }
-
-// noteLogin passes on the result of a login for LISTEN. That connection serves all listeners of a pool, and counts as our own.
-func (hp *hostPool) noteLogin(err error) {
-	if hp.lane.key.Listens {
-		hp.lane.deps.Room.Note(hp.login(), err)
-	}
-}

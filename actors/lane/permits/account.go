@@ -10,7 +10,7 @@ import (
 // Pool names a pool on a host.
 type Pool struct {
 	Host, Database, User string
-	// Listens marks the pool of a connection for LISTEN. Of the shared limits, only the fleet's counts it.
+	// Listens marks the pool of a connection for LISTEN. Of the shared limits, only the fleet's and the server's own count it.
 	Listens bool
 }
 
@@ -47,9 +47,9 @@ func (v *server) account(p Pool, dbName string) *account {
 	if p.Listens {
 		a.limits = []*limit{own, v.listeners, v.fleet}
 	} else {
-		a.limits = []*limit{own, v.limit(ofDatabase, p.Database), v.limit(ofUser, p.User), v.limit(ofServer, ""), v.fleet,
-			v.limit(shownForDatabase, dbName), v.limit(shownForRole, p.User), v.limit(shownForServer, "")}
+		a.limits = []*limit{own, v.limit(ofDatabase, p.Database), v.limit(ofUser, p.User), v.limit(ofServer, ""), v.fleet}
 	}
+	a.limits = append(a.limits, v.limit(shownForDatabase, dbName), v.limit(shownForRole, p.User), v.limit(shownForServer, ""))
 	for _, l := range a.limits {
 		l.accounts = append(l.accounts, a)
 	}

@@ -47,6 +47,9 @@ func (s *Seat) isBefore(other *Seat) bool {
 	if s.rank != other.rank {
 		return s.rank < other.rank
 	}
+	if listens := s.account.pool.Listens; listens != other.account.pool.Listens {
+		return listens // A listener's client holds a connection while it waits.
+	}
 	return s.since < other.since
 }
 

@@ -32,7 +32,7 @@ func (s *Seat) Refused(at room.Limit) (isShared bool) {
 	defer s.ledger.unlock()
 	a := s.account
 	for _, l := range a.limits {
-		if l.scope == scopeOf(at) && l.used > a.own().used+a.beyond {
+		if l.scope == scopeOf(at) && l.canMakeWayFor(a) {
 			isShared = l.show()
 		}
 	}
@@ -40,6 +40,24 @@ func (s *Seat) Refused(at room.Limit) (isShared bool) {
 		s.countLeaving(1) // No connection must be closed for the excess of the refused login.
 	}
 	return isShared
+}
+
+// canMakeWayFor reports whether other pools have a connection under the limit that they might close.
+func (l *limit) canMakeWayFor(a *account) bool {
+	pooled, waitingListeners := 0, 0
+	for _, other := range l.accounts {
+		switch {
+		case other == a:
+		case !other.pool.Listens:
+			pooled += other.own().used + other.beyond
+		case other.own().used == 0 && other.demand.present > 0:
+			waitingListeners++
+		}
+	}
+	if a.pool.Listens {
+		return pooled > waitingListeners+1 // The client of each holds a connection until its listener is connected.
+	}
+	return pooled > 0
 }
 
 func scopeOf(at room.Limit) scope {

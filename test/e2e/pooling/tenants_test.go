@@ -6,6 +6,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/jackc/pgx/v5/pgproto3"
+
 	"fencepost/soak/rig/pgcluster"
 	. "fencepost/test/e2e"
 )
@@ -101,10 +103,9 @@ func TestListenersDoNotFillTheServer(t *testing.T) {
 	var workers []*Raw
 	for i := range room {
 		c := MustLogin(t, tenant(l, i))
-		c.Does(t, "LISTEN jobs")
-		_ = c.Send(Query("SELECT 1")) // The session may have ended already.
-		if got, err := c.Answers(1); got != "T D[1] C[SELECT 1] Z[I]" {
-			Check(t, "the refusal", got, err, "E[53300] EOF")
+		Must(t, c.Send(Query("LISTEN jobs")))
+		if got, err := c.Answers(1); got != "C[LISTEN] Z[I]" {
+			Check(t, "the refusal", got, err, "C[LISTEN] E[53300] EOF")
 			continue
 		}
 		workers = append(workers, c)
@@ -120,5 +121,57 @@ func TestListenersDoNotFillTheServer(t *testing.T) {
 	for _, c := range workers {
 		_, err := c.First("A")
 		Must(t, err)
+	}
+}
+
+func TestIdleTenantsMakeWayForListeners(t *testing.T) {
+	t.Parallel()
+	const room, listeners = 22, 10
+	l := newTenantLab(t, room)
+	var workers []*Raw
+	for i := range room {
+		workers = append(workers, MustLogin(t, tenant(l, i)))
+	}
+	l.Each(listeners, func(i int) error {
+		if _, err := workers[i].Query("LISTEN jobs"); err != nil {
+			return err
+		}
+		_, err := workers[i].Query("SELECT 1")
+		return err
+	})
+	l.Eventually(listeners, "application_name = 'fencepost channels'")
+}
+
+// A worker sends nothing after its LISTEN, so it would not notice a later error. But a client must not take a commit for failed.
+func TestRefusedListenFails(t *testing.T) {
+	t.Parallel()
+	l := newTenantLab(t, 22)
+	l.SQL("ALTER ROLE " + AnyUser + " CONNECTION LIMIT 1")
+	listen := Script(Parse("", "LISTEN jobs"), Bind("", ""), Execute("", 0), Sync)
+	notify := Script(Parse("", "NOTIFY done"), Bind("", ""), Execute("", 0))
+	for _, test := range []struct {
+		request []pgproto3.FrontendMessage
+		want    string
+	}{
+		{Script(Query("LISTEN jobs")), "C[LISTEN] E[53300] EOF"},
+		{listen, "1 2 C[LISTEN] E[53300] EOF"},
+		{Script(Query("NOTIFY done; LISTEN jobs")), "C[NOTIFY] C[LISTEN] Z[I] E[53300] EOF"},
+		{append(notify, listen...), "1 2 C[NOTIFY] 1 2 C[LISTEN] Z[I] E[53300] EOF"},
+	} {
+		c := MustLogin(t, tenant(l, 0))
+		Must(t, c.Send(test.request...))
+		got, err := c.Answers(2)
+		Check(t, "the refusal", got, err, test.want)
+	}
+}
+
+func TestListenersLeaveNoMoreThanPoolsCanUse(t *testing.T) {
+	t.Parallel()
+	const room = 10
+	l := newTenantLab(t, room, "max_server_connections = 1")
+	for i := range room - 4 {
+		c := MustLogin(t, tenant(l, i))
+		c.Does(t, "LISTEN jobs")
+		c.Asks(t, "SELECT 1", "1")
 	}
 }
