@@ -41,12 +41,15 @@ func encodeNote(n quota.Note) []byte {
 
 func appendStatement(b []byte, s *quota.Statement) []byte {
 	b = binary.BigEndian.AppendUint64(b, s.Group)
+	b = appendConnections(b, s.Places)
 	b = appendConnections(b, s.Default)
 	b = binary.BigEndian.AppendUint32(b, uint32(len(s.Parts)))
 	for _, server := range slices.Sorted(maps.Keys(s.Parts)) {
 		b = appendText(b, server)
 		b = appendConnections(b, s.Parts[server].Demand)
 		b = appendConnections(b, s.Parts[server].Claim)
+		b = appendConnections(b, s.Parts[server].Listeners)
+		b = appendConnections(b, s.Parts[server].Kept)
 	}
 	return b
 }
@@ -76,10 +79,10 @@ func decodeNote(b []byte) (n quota.Note, err error) {
 }
 
 func (i *input) statement() *quota.Statement {
-	s := &quota.Statement{Group: i.u64(), Default: i.connections(), Parts: map[string]quota.Part{}}
+	s := &quota.Statement{Group: i.u64(), Places: i.connections(), Default: i.connections(), Parts: map[string]quota.Part{}}
 	for left := i.u32(); left > 0 && !i.short; left-- {
 		server := i.longText()
-		s.Parts[server] = quota.Part{Demand: i.connections(), Claim: i.connections()}
+		s.Parts[server] = quota.Part{Demand: i.connections(), Claim: i.connections(), Listeners: i.connections(), Kept: i.connections()}
 	}
 	return s
 }

@@ -30,16 +30,18 @@ func (f *fleet) absent() (missing []roll.Entry, unknown int) {
 	return missing, unknown
 }
 
+// fullSize is the most members that count, given how many are heard. Beyond fleet_size, a missing member counts only until another takes
+// its place. Otherwise a series of crashes would outnumber a healthy fleet.
+func (f *fleet) fullSize(heard int) int { return max(f.cfg.Size, heard+f.roster.vacancies) }
+
 // quorum is how many members have to be heard, this one included: half of them, and another one; 0 if that does not matter.
-// Beyond fleet_size, a missing member counts only until another takes its place. Otherwise a series of crashes would outnumber a healthy fleet.
 func (f *fleet) quorum() int {
 	if !f.cfg.Fence {
 		return 0
 	}
 	missing, unknown := f.absent()
 	heard := 1 + len(f.roster.reached())
-	places := max(f.cfg.Size, heard+f.roster.vacancies)
-	size := min(places, heard+len(missing)+unknown)
+	size := min(f.fullSize(heard), heard+len(missing)+unknown)
 	if size < 2 {
 		return 0
 	}

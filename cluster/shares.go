@@ -67,16 +67,18 @@ func (f *fleet) share(now time.Time) {
 }
 
 // sharers are the runs on the roll that may have connections. Two live runs of one name both count, as in a restart on the same port.
-// A missing run counts only if no other has its name. Otherwise each crash of a pod would take a share away for an hour.
+// A missing run counts only until another has its name or its place. Otherwise each crash of a pod would take a share away for an hour.
 func (f *fleet) sharers() quota.Fleet {
 	all := quota.Fleet{Limit: f.cfg.ServerLimit, IsJoining: !f.ready && !f.joined}
 	var entries []roll.Entry
 	f.store.withRoll(func(r *roll.Roll) { entries, all.Unknown = r.Copy().Entries, r.Unknown(f.cfg.Size) })
 	entries = slices.DeleteFunc(entries, func(e roll.Entry) bool { return e.HasLeft() || e.Boot == f.cfg.Boot })
 	isCounted := map[string]bool{f.cfg.Member: true}
+	heard := 1
 	for _, e := range entries {
 		if f.isInContact(e.Boot) {
 			isCounted[e.Name] = true
+			heard++
 		}
 	}
 	for _, e := range entries {
@@ -88,6 +90,7 @@ func (f *fleet) sharers() quota.Fleet {
 			all.Others = append(all.Others, quota.Member{Boot: e.Boot})
 		}
 	}
+	all.Replaced = max(0, 1+len(all.Others)-f.fullSize(heard))
 	return all
 }
 

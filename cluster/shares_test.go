@@ -123,7 +123,7 @@ func TestSharesFollowReloads(t *testing.T) {
 		s.all[2].reloadLimit(0)
 		s.reaches(fleetLimit, 39, 0, 0)
 		s.all[2].reloadLimit(30)
-		s.reaches(fleetLimit, 20, 0, 0)
+		s.reaches(fleetLimit, 28, 0, 0)
 		reloadAll(30)
 		s.reaches(30, 28, 0, 0)
 		reloadAll(0)
@@ -162,6 +162,22 @@ func TestShareOfAMissingMember(t *testing.T) {
 		s.all[0].pools().use(0)
 		s.all[2].send(&Dismiss{Member: "m0"})
 		s.reaches(fleetLimit, 0, 59, 0)
+	})
+}
+
+func TestNewMemberReplacesAMissingOne(t *testing.T) {
+	inSharingFleet(t, func(s *sharing) {
+		s.net.split(addrs(s.all[:2]), addrs(s.all[2:])) // It crashes.
+		time.Sleep(time.Minute)
+		s.reaches(fleetLimit, 39, 0, 0)
+
+		cfg := s.all[1].cfg
+		cfg.Member, cfg.PeerID = "successor", 9
+		cfg.Boot, cfg.Orders, cfg.Pools = evidence.Boot{9}, nil, &eagerPools{}
+		cfg.Bind, cfg.Transport = memAddr(3), s.net.transport(memAddr(3))
+		s.all = append(s.all, start(s.t, s.all[0].system, cfg))
+		s.net.split(addrs([]*proxy{s.all[0], s.all[1], s.all[3]}), addrs(s.all[2:3]))
+		s.reaches(fleetLimit, 58, 0, 0, 0)
 	})
 }
 

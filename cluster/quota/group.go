@@ -16,7 +16,8 @@ type group struct {
 	digest uint64
 
 	limit       int
-	places      int // the group's part of the limit
+	ownPlaces   int // the group's part of the limit, as this member counts it
+	places      int // the lowest such count in the group
 	equalShare  int
 	least, most int // the bounds of this member's target
 	// confirmed is the time up to which the whole group knows the claims of this member.
@@ -25,15 +26,16 @@ type group struct {
 
 // account is this member's state at one server.
 type account struct {
-	usable   int   // connections that it may have
-	wanted   int   // the same, with a rise that is not confirmed yet
-	raisedAt Stamp // of that rise
+	usable     int   // connections that it may have
+	wanted     int   // the same, with a rise that is not confirmed yet
+	raisedAt   Stamp // of that rise
+	aboveSince Stamp // since when it has more than usable, or 0
 }
 
 func (l *Ledger) group(now Stamp, fleet Fleet) *group {
 	g := &group{now: now, confirmed: now, limit: fleet.Limit, most: fleet.Limit}
 	// Boot identifiers are random, so their sum will do as a digest.
-	g.digest = uint64(fleet.Limit) + binary.BigEndian.Uint64(l.self[:])
+	g.digest = binary.BigEndian.Uint64(l.self[:])
 	position, _ := l.search(l.self)
 	for i, p := range l.peers {
 		switch {
@@ -51,8 +53,14 @@ func (l *Ledger) group(now Stamp, fleet Fleet) *group {
 		}
 	}
 
-	size := 1 + len(l.peers) + fleet.Unknown
-	g.places = fleet.Limit * (1 + len(g.others)) / size
+	size := 1 + len(l.peers) + fleet.Unknown - fleet.Replaced
+	g.ownPlaces = fleet.Limit * (1 + len(g.others)) / size
+	g.places = g.ownPlaces
+	for _, s := range g.others {
+		if s.Group == g.digest {
+			g.places = min(g.places, s.Places)
+		}
+	}
 	g.equalShare = fleet.Limit / size
 	if now >= startTime || g.equalShare == 0 {
 		g.least = 1
@@ -82,7 +90,8 @@ func (g *group) settle(a account, server string, load Load) (account, Part) {
 	for _, s := range g.others {
 		parts = append(parts, s.At(server))
 	}
-	parts = slices.Insert(parts, g.rank, Part{Demand: load.Demand})
+	own := Part{Demand: load.Demand, Listeners: load.Listeners}
+	parts = slices.Insert(parts, g.rank, own)
 	targets := g.targets(parts)
 	targets[g.rank] = min(targets[g.rank], g.most)
 	a.usable = max(g.least, min(a.usable, targets[g.rank]))
@@ -103,22 +112,46 @@ func (g *group) settle(a account, server string, load Load) (account, Part) {
 			a.raisedAt = g.now
 		}
 	}
-	return a, Part{Demand: load.Demand, Claim: max(a.wanted, occupied)}
+
+	own.Claim = max(a.wanted, occupied)
+	switch {
+	case load.Held <= a.usable:
+		a.aboveSince = 0
+	case a.aboveSince == 0:
+		a.aboveSince = g.now
+	case g.now-a.aboveSince >= closingTime:
+		own.Kept = load.Held
+	}
+	return a, own
 }
 
 // targets divides the group's places by demand. What nobody wants is spread evenly, as room for a burst.
+// This member's own part must have no Kept, so that it goes on closing connections.
 func (g *group) targets(parts []Part) []int {
-	demands := make([]int, len(parts))
+	targets := make([]int, len(parts))
+	left := g.places
+	grant := func(places int, wish func(Part) int) {
+		lacking := make([]int, len(parts))
+		for i, part := range parts {
+			if part.Kept == 0 {
+				lacking[i] = wish(part) - targets[i]
+			}
+		}
+		for i, n := range share.Divide(places, lacking) {
+			targets[i] += n
+			left -= n
+		}
+	}
 	for i, part := range parts {
-		demands[i] = max(part.Demand, 1)
+		targets[i] = part.Kept
+		left -= part.Kept
 	}
-	targets := share.Divide(g.places, demands)
-	spare := g.places
-	for _, target := range targets {
-		spare -= target
-	}
+	grant(left, func(Part) int { return 1 })
+	// Listeners cannot take turns, so they come first. Half of the places are held back, so that they cannot crowd out all queries.
+	grant(left/2, func(p Part) int { return 1 + p.Listeners })
+	grant(left, func(p Part) int { return p.Demand })
 	for i := range targets {
-		targets[i] += spare / len(targets)
+		targets[i] += max(left, 0) / len(targets)
 	}
 	return targets
 }

@@ -13,11 +13,17 @@ import (
 type Stamp = time.Duration
 
 // Part is a member's demand and claim at one server.
-type Part struct{ Demand, Claim int }
+type Part struct {
+	Demand, Claim int
+	Listeners     int // the part of Demand that is for LISTEN
+	// Kept is the number of its connections if clients have kept it above its share for closingTime, and otherwise 0.
+	Kept int
+}
 
 // Statement is all that a member says of itself. It is immutable.
 type Statement struct {
-	Group   uint64 // a digest of its group and its limit
+	Group   uint64 // a digest of its group
+	Places  int    // the group's part of the limit, by this member's settings and roll
 	Parts   map[string]Part
 	Default int // its claim at each server that is not named
 }
@@ -34,7 +40,8 @@ func (s *Statement) At(server string) Part {
 }
 
 func (s *Statement) equal(other *Statement) bool {
-	return s.Group == other.Group && s.Default == other.Default && maps.Equal(s.Parts, other.Parts)
+	isSameGroup := s.Group == other.Group && s.Places == other.Places
+	return isSameGroup && s.Default == other.Default && maps.Equal(s.Parts, other.Parts)
 }
 
 // Note is a message from one member to another.

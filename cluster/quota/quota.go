@@ -3,11 +3,12 @@
 // Each member tells the others its demand and its claim for each server. A claim covers every connection that the member has or may open.
 //
 //  1. The members that answer each other form a group. Each member outside it counts for an equal share of the limit.
-//  2. The group divides the rest by demand, and spreads what nobody wants evenly. That gives each member its target.
-//  3. A member above its target closes connections, and lowers its claim afterwards.
+//     If their limits or rolls differ, the lowest result holds.
+//  2. The group divides the rest by demand, listeners first, and spreads what nobody wants evenly. That gives each member its target.
+//  3. A member above its target closes connections, and lowers its claim afterwards. If it cannot, the others divide what it leaves.
 //  4. A member below its target claims a part of what is unclaimed. It uses the rise when the whole group has confirmed it. If the
 //     claims then add up to too much, it takes the rise back.
-//  5. While members disagree on the group or the limit, no rise is confirmed. If that lasts, each makes do with an equal share.
+//  5. While members disagree on the group, no rise is confirmed. If that lasts, each makes do with an equal share.
 //  6. Every member may have one connection.
 //
 // Another member is in one of three states:
@@ -39,15 +40,18 @@ const (
 	agreementTime = time.Second
 	// releaseTime lets a member that is cut off notice that in the slowest way, and then close its connections.
 	releaseTime = checkPeriod + answerTime + agreementTime + 1500*time.Millisecond
+	// closingTime is how long a member may be above its share before the others stop counting on those connections.
+	closingTime = time.Second
 	// startTime is how long a new process waits for the others to make room, before it takes one connection anyway.
 	startTime = 3 * time.Second
 )
 
 // Fleet is what a member knows of the fleet from its settings and its roll.
 type Fleet struct {
-	Limit   int      // fleet_max_server_connections, at least 1
-	Others  []Member // all other processes that may have connections, sorted by Boot
-	Unknown int      // how many more are expected
+	Limit    int      // fleet_max_server_connections, at least 1
+	Others   []Member // all other processes that may have connections, sorted by Boot
+	Unknown  int      // how many more are expected
+	Replaced int      // how many of Others are missing, and have lost their share to a new member
 	// IsJoining says that this member still waits to hear who else there is.
 	IsJoining bool
 }
@@ -60,7 +64,10 @@ type Member struct {
 }
 
 // Load is what this member wants and has at one server, in connections.
-type Load struct{ Demand, Held int }
+type Load struct {
+	Demand, Held int
+	Listeners    int // the part of Demand that is for LISTEN
+}
 
 // Limits are how many connections this member may have. 0 means none.
 type Limits struct {
@@ -104,7 +111,7 @@ func (l *Ledger) Step(at time.Time, fleet Fleet, loads map[string]Load) (Limits,
 
 	idle, idlePart := g.settle(l.idle, anyServer, Load{})
 	limits := Limits{ByServer: map[string]int{}, Default: idle.usable}
-	statement := &Statement{Group: g.digest, Default: idlePart.Claim, Parts: map[string]Part{}}
+	statement := &Statement{Group: g.digest, Places: g.ownPlaces, Default: idlePart.Claim, Parts: map[string]Part{}}
 	accounts := map[string]account{}
 	for _, server := range l.servers(g, loads) {
 		before, isKnown := l.accounts[server]

@@ -215,7 +215,7 @@ func TestControlsExceedTheLimit(t *testing.T) {
 		"claims are ignored": {frantic, func(_ *process, n *Note) {
 			if n.Statement != nil {
 				demand := n.Statement.At(servers[0]).Demand
-				n.Statement = &Statement{Group: n.Statement.Group, Parts: map[string]Part{servers[0]: {Demand: demand}}}
+				n.Statement = &Statement{Group: n.Statement.Group, Places: n.Statement.Places, Parts: map[string]Part{servers[0]: {Demand: demand}}}
 			}
 		}},
 		"rises need no confirmation": {frantic, func(to *process, n *Note) { n.Confirms = to.ledger.statedAt }},
@@ -251,6 +251,54 @@ func TestSurvivorsGetTheirShares(t *testing.T) {
 	w.run(6 * second)
 	if held, want := next.held[w.primary], w.limit*2/3-1; held != want {
 		t.Errorf("%d connections, want %d", held, want)
+	}
+}
+
+func TestOthersDivideWhatOneCannotGiveUp(t *testing.T) {
+	w, busy := settled(t, 1, 3, good)
+	busy.pinned = w.limit - 10
+	for _, p := range w.processes {
+		p.demand = w.limit
+		w.run(5 * second)
+	}
+	for _, p := range w.processes {
+		if held := p.held[w.primary]; p != busy && held != 5 {
+			t.Errorf("a member has %d of the remaining 10 connections", held)
+		}
+	}
+	if w.excess > 0 {
+		t.Errorf("%d connections above the limit", w.excess)
+	}
+}
+
+func TestListenersLeaveRoomForQueries(t *testing.T) {
+	w, busy := settled(t, 1, 3, good)
+	busy.listeners = w.limit - 30
+	w.loadAll()
+	w.run(5 * second)
+	for _, p := range w.processes {
+		if held := p.held[w.primary] - p.listeners; held != 10 {
+			t.Errorf("a member with %d listeners has %d of the 30 connections for queries", p.listeners, held)
+		}
+	}
+	busy.listeners = w.limit
+	w.run(5 * second)
+	for _, p := range w.processes {
+		if held := p.held[w.primary]; held < w.limit/6 {
+			t.Errorf("too many listeners have left a member %d of %d connections", held, w.limit)
+		}
+	}
+}
+
+func TestRaisingTheLimitTakesNothingAway(t *testing.T) {
+	w, busy := settled(t, 1, 3, good)
+	before := busy.held[w.primary]
+	for _, p := range w.processes {
+		p.limit += 10
+		w.run(5 * second)
+		if held := busy.held[w.primary]; held < before {
+			t.Errorf("%d connections have become %d", before, held)
+		}
 	}
 }
 

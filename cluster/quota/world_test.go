@@ -23,18 +23,19 @@ type network struct {
 
 // process is a member, with substitutes for its pools and for memberlist.
 type process struct {
-	id      int
-	boot    evidence.Boot
-	ledger  *Ledger
-	started int
-	limit   int             // 0: the setting is off
-	demand  int             // at the primary
-	recent  [3 * second]int // its last demands, whose peak the pools report
-	pinned  int             // connections to the primary that it cannot close
-	held    map[string]int
-	limits  Limits
-	inbox   map[int][]Note
-	beliefs map[*process]*belief
+	id        int
+	boot      evidence.Boot
+	ledger    *Ledger
+	started   int
+	limit     int             // 0: the setting is off
+	demand    int             // at the primary
+	recent    [3 * second]int // its last demands, whose peak the pools report
+	pinned    int             // connections to the primary that it cannot close
+	listeners int             // a part of demand
+	held      map[string]int
+	limits    Limits
+	inbox     map[int][]Note
+	beliefs   map[*process]*belief
 
 	hasEnded, hasLeft, isFrozen bool
 }
@@ -162,6 +163,7 @@ func (w *world) step(p *process) {
 		load := Load{Held: p.held[server]}
 		if server == w.primary {
 			load.Demand = slices.Max(p.recent[:])
+			load.Listeners = p.listeners
 		}
 		loads[server] = load
 		w.pool(p, server) // The pools go on while the ledger decides.

@@ -97,10 +97,11 @@ func (v *server) setFleetLimit(host string) {
 	enforce(v.listeners, v.fleet)
 }
 
-// Load is what a member wants and has at one server. Both numbers include listeners, and at least one place for queries beside them.
+// Load is what a member wants and has at one server. Demand and Held include listeners, and at least one place for queries beside them.
 type Load struct {
-	Demand int // at its peak in the last few seconds, and within the member's own limits
-	Held   int // includes logins that are under way
+	Demand    int // at its peak in the last few seconds, and within the member's own limits
+	Held      int // includes logins that are under way
+	Listeners int // that are connected
 }
 
 // Loads returns the load of each host that has a pool.
@@ -111,7 +112,7 @@ func (g *Ledger) Loads() map[string]Load {
 	for host, v := range g.servers {
 		v.divide()
 		least := v.leastPlaces()
-		loads[host] = Load{Demand: max(v.demand, least), Held: max(v.fleet.used, least)}
+		loads[host] = Load{Demand: max(v.demand, least), Held: max(v.fleet.used, least), Listeners: v.listeners.used}
 	}
 	return loads
 }
