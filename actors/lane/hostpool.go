@@ -24,9 +24,10 @@ type hostPool struct {
 	whole   *wholePool    // likewise
 	sibling *sibling      // nil unless the lane shares
 
-	permits     int          // that it holds
-	waitsWith   permits.Want // what its seat is known to wait with; zero makes it ask the ledger again
-	hungrySince mono.Time    // from when it has waited for a permit; 0 if it does not
+	permits     int           // that it holds
+	waitsWith   permits.Want  // what its seat is known to wait with; zero makes it ask the ledger again
+	hungrySince mono.Time     // from when it has waited for a permit; 0 if it does not
+	pace        time.Duration // how long its slower leases have lately lasted
 
 	asked    bool          // backends that come to rest may have to be closed, see rests
 	writers  bool          // its host is elected, or was, and what may write there was not superseded since

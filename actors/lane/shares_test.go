@@ -224,3 +224,22 @@ func TestPinnedShareStarvesNobody(t *testing.T) {
 		r.wantHeld("stuck", key, 3)
 	})
 }
+
+// A pool whose transactions are all slow is not stuck, so it takes no turns from its neighbour.
+func TestSlowPoolSettles(t *testing.T) {
+	for _, transaction := range []time.Duration{1500 * time.Millisecond, 4 * time.Second} {
+		onLoops(t, func(r *rig) {
+			r.spec = r.newSpec(6)
+			r.spec.ServerLimit = 4
+			slow, fast := r.clientsOf(key, 4), r.clientsOf(tenantKey(0, 0), 4)
+			defer repeat(slow, transaction, 0, 40*time.Second)()
+			defer repeat(fast, 100*time.Millisecond, 0, 40*time.Second)()
+			r.sleep(20 * time.Second)
+			before := r.server.Logins()
+			r.sleep(19 * time.Second)
+			if n := r.server.Logins() - before; n > 0 {
+				r.t.Errorf("transactions of %v: %d logins under a steady load", transaction, n)
+			}
+		})
+	}
+}

@@ -87,7 +87,7 @@ func (l *fakeLane) act(r *rand.Rand) {
 		l.Decline()
 	case n == 6:
 		time.Sleep(time.Duration(r.IntN(900)) * time.Millisecond)
-		l.Report(r.IntN(5), r.IntN(2), 0)
+		l.Report(Usage{Demand: r.IntN(5), Unused: r.IntN(2)})
 	case n == 7:
 		l.ledger.SetFleetLimits(nil, r.IntN(9)-1)
 	case l.held == 0:
@@ -131,7 +131,7 @@ func Benchmark5000Pools(b *testing.B) {
 	b.Run("turn", func(b *testing.B) {
 		for b.Loop() {
 			l := <-holders
-			l.Report(1, 0, 0)
+			l.Report(Usage{Demand: 1})
 			l.Yield(Connection{Age: longestTurn})
 			l.Release()
 			acquire(l)

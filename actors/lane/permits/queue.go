@@ -116,14 +116,19 @@ func (a *account) rerank() {
 	}
 }
 
-// StuckAfter is how long clients wait in a pool whose connections all stay with their holders, before it counts as having none.
-const StuckAfter = time.Second
+const (
+	// StuckAfter is how long clients wait in a pool whose connections all stay with their holders, before it counts as having none.
+	// A pool that is merely slow would take turns from the others without end, so it waits for twice its pace.
+	StuckAfter = time.Second
+	// SlowestPace keeps the end of one long session from delaying that help for long.
+	SlowestPace = 5 * time.Second
+)
 
 // isStuck holds for one permit only. Otherwise a pool whose clients wait for a lock would take all places, one after another.
 func (s *Seat) isStuck() bool {
 	a := s.account
 	isAtSharedLimit := s.waitsAt != nil && s.waitsAt.scope != ofPool
-	standsStill := s.want.HasWaitedLong && a.own().used > 0 && s.ledger.now.Sub(a.movedAt) >= StuckAfter
+	standsStill := s.want.HasWaitedLong && a.own().used > 0 && s.ledger.now.Sub(a.movedAt) >= max(StuckAfter, 2*s.pace)
 	return isAtSharedLimit && standsStill && !a.wasHelped
 }
 

@@ -2,6 +2,7 @@ package permits
 
 import (
 	"slices"
+	"time"
 
 	"fencepost/internal/mono"
 )
@@ -34,6 +35,7 @@ type Seat struct {
 	lane    Lane
 
 	demand  int
+	pace    time.Duration
 	logins  int  // that are under way
 	unused  int  // connections that have been idle for IdleAfter, as last reported
 	leaving int  // connections that it closes because Yield said so
@@ -154,15 +156,22 @@ func (s *Seat) Release() {
 	serve(s.account.limits...)
 }
 
-// Report tells the ledger of the lane's demand, and how many of its connections have been idle for IdleAfter. A lane calls it about once
-// a second while it has connections, and more often while it waits. movedAt is when a connection last came to rest.
-func (s *Seat) Report(demand, unused int, movedAt mono.Time) {
+// Usage is what a lane does with its connections.
+type Usage struct {
+	Demand  int
+	Unused  int           // connections that have been idle for IdleAfter
+	MovedAt mono.Time     // when a connection last came to rest
+	Pace    time.Duration // how long its slower leases last, up to SlowestPace
+}
+
+// Report is called by a lane about once a second while it has connections, and more often while it waits.
+func (s *Seat) Report(u Usage) {
 	s.ledger.lock()
 	defer s.ledger.unlock()
-	s.setDemand(demand)
-	s.unused = unused
-	if movedAt > s.account.movedAt {
-		s.account.noteMove(movedAt)
+	s.setDemand(u.Demand)
+	s.unused, s.pace = u.Unused, u.Pace
+	if u.MovedAt > s.account.movedAt {
+		s.account.noteMove(u.MovedAt)
 	}
 	if s.ledger.now >= s.keptUntil {
 		serve(s.dropKept()...)
