@@ -70,6 +70,10 @@ func (s *Seat) waitAt(l *limit) {
 	if s.waitsAt == nil {
 		s.rank, s.since = wantsMore, s.ledger.now
 	}
+	if slices.Contains(s.kept, l) { // The limit has fallen, so the place is gone.
+		s.kept = without(s.kept, l)
+		l.kept--
+	}
 	if s.waitsAt != l {
 		s.dequeue()
 		s.waitsAt = l
