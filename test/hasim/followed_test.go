@@ -18,6 +18,9 @@ const freshAnswer = 1500 * time.Millisecond
 
 // followed is the primary from which all standbys stream, or nil. With world.mu held.
 func (w *world) followed() *server {
+	if time.Now().Before(w.severed) {
+		return nil // A connection that hangs brings no WAL.
+	}
 	standbys := slices.DeleteFunc(slices.Clone(w.servers), func(s *server) bool { return !s.id.InRecovery })
 	for _, p := range w.servers {
 		strays := func(s *server) bool { return !s.streamsFrom(p) || !p.wal.head.has(s.wal.head) }

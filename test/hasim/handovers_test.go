@@ -112,6 +112,8 @@ func TestPastHistoriesWithHandovers(t *testing.T) {
 		{seed: 96004619},                        // a grant crosses a reload
 		{seed: 97000015},                        // a standby of an unlisted clone was promoted, and the clone's commit passed for the client's
 		{seed: 97003451},                        // standbys that were left behind went on to a later timeline, and nobody dialled the primary's address
+		{seed: 98001740},                        // the standbys' connections hang right after they have gone over
+		{seed: 98002555},                        // a forked standby without a WAL receiver has the primary's position
 	} {
 		past.resolves = resolvesByDefault(past.seed)
 		past.withHolds = past.resolves

@@ -21,7 +21,7 @@ type Identity struct {
 	Received uint64
 	// Receiver is the process of a standby's WAL receiver, or 0 if it has no connection to its upstream server.
 	Receiver uint32
-	// Disconnected makes a standby leave its lag unknown, as one without a WAL receiver does.
+	// Disconnected makes a standby leave its lag and its received position unknown, as one without a WAL receiver does.
 	Disconnected bool
 	// Senders is how many standbys and backups read its WAL.
 	Senders int

@@ -54,7 +54,11 @@ func (e *Engine) tellReplay() *Error {
 		return id.Trouble
 	}
 	recovery := map[bool]string{false: "f", true: "t"}[id.InRecovery]
-	e.Send(&pgproto3.DataRow{Values: [][]byte{[]byte(recovery), lsnText(id.LSN), lsnText(max(id.LSN, id.Received)),
+	var received []byte
+	if !id.Disconnected {
+		received = lsnText(max(id.LSN, id.Received))
+	}
+	e.Send(&pgproto3.DataRow{Values: [][]byte{[]byte(recovery), lsnText(id.LSN), received,
 		fmt.Appendf(nil, "%d:%[1]d:", id.xmax()), fmt.Append(nil, id.Timeline)}})
 	return e.complete("SELECT 1")
 }
