@@ -243,3 +243,18 @@ func TestSlowPoolSettles(t *testing.T) {
 		})
 	}
 }
+
+// A pool with many clients serves them all in one turn, so they do not wait for several rounds.
+func TestATurnServesAllWhoHaveWaited(t *testing.T) {
+	onLoops(t, func(r *rig) {
+		r.spec = r.newSpec(4)
+		r.spec.ServerLimit = 2
+		clients := r.clientsOf(key, 100)
+		for i := range 12 {
+			clients = append(clients, r.clientsOf(tenantKey(i, 0), 1)...)
+		}
+		if longest := slices.Max(repeat(clients, 10*time.Millisecond, 0, 15*time.Second)()); longest > 4*time.Second {
+			r.t.Errorf("a client has waited for %v", longest)
+		}
+	})
+}

@@ -25,12 +25,15 @@ const (
 type Connection struct {
 	Idle time.Duration // 0 if it comes to rest now
 	Age  time.Duration
+	// OldestWait is how long the first client in its queue has waited.
+	OldestWait time.Duration
 }
 
 // turn goes by the server's quickest login. Logins slow each other down, so few turns end while many logins are under way.
-func (l *limit) turn() time.Duration {
+// Nor does a turn end early for clients that have waited for it, because they would have to wait for another whole round.
+func (l *limit) turn(c Connection) time.Duration {
 	v := l.server
-	if l.leaving+v.logins > l.size/placesPerLogin {
+	if l.leaving+v.logins > l.size/placesPerLogin || c.OldestWait > c.Age {
 		return longestTurn
 	}
 	return min(max(loginsPerTurn*v.quickestLogin, shortestTurn), longestTurn)
@@ -70,7 +73,7 @@ func (s *Seat) claimants(l *limit, c Connection) int {
 		last = wantsMore
 	case a.held() > max(a.share, 1) && c.Age >= shortestTurn:
 		last = belowShare
-	case c.Idle >= Pause && waited >= Pause, c.Age >= l.turn() && waited >= 3*Pause:
+	case c.Idle >= Pause && waited >= Pause, c.Age >= l.turn(c) && waited >= 3*Pause:
 		last = starved
 	default:
 		return 0
