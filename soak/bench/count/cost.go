@@ -18,7 +18,8 @@ const (
 	// An instruction that runs less often than this in a window belongs to a timer, a probe or the request that ends the window.
 	minExecutions = windowTransactions / 20
 	// markerFunction runs once for each HTTP request, before the answer. A request therefore ends a window at an exact point.
-	markerFunction = "net/http.serverHandler.ServeHTTP"
+	// It must not block: callgrind misses later calls of a function whose goroutine has moved to another thread inside it.
+	markerFunction = "net/http.parseRequestLine"
 )
 
 // callgrind is a Fencepost whose instructions are counted.
