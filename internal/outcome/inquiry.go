@@ -2,6 +2,8 @@ package outcome
 
 import (
 	"fmt"
+	"strconv"
+	"time"
 
 	"fencepost/internal/catalog"
 	"fencepost/internal/ownsql"
@@ -32,7 +34,9 @@ const (
 // Findings are the present primary's answer to an inquiry.
 type Findings struct {
 	Server Server
-	Status Status
+	// Started is when its postmaster started, by the clock of this process. It is zero if the server did not say.
+	Started time.Time
+	Status  Status
 	// NamesStandbys says that synchronous_standby_names is set.
 	NamesStandbys bool
 	// TableIsLogged says that every table with the name of ChangedTable writes WAL for each row that it changes.
@@ -68,7 +72,8 @@ SELECT ` + serverColumns + `, status, current_setting('synchronous_standby_names
   EXISTS (SELECT FROM pg_rewrite WHERE oid >= 16384 AND ev_type <> '1'),
   (SELECT coalesce(max(CASE WHEN prosrc ~* 'remote_apply' THEN 'remote_apply' ELSE 'on' END), 'off') FROM pg_proc
     WHERE status = 'committed' AND current_setting('synchronous_standby_names') <> ''
-      AND oid >= 16384 AND prosrc ~* '` + raisesLevel + `')
+      AND oid >= 16384 AND prosrc ~* '` + raisesLevel + `'),
+  (extract(epoch FROM CURRENT_TIMESTAMP - pg_postmaster_start_time()) * 1000000)::bigint
 FROM facts`
 
 // raisesLevel is a pattern for the source of a function that may raise synchronous_commit. The setting's name may also be computed,
@@ -76,7 +81,7 @@ FROM facts`
 const raisesLevel = `synchronous_commit(?![^a-z]*(to[^a-z]+)?(off|local))` +
 	`|set_config(?![[:space:](]*''[a-z0-9_.]*''[[:space:]]*,)|[[:<:]]execute[[:>:]]`
 
-const inquiryColumnCount = serverColumnCount + 9
+const inquiryColumnCount = serverColumnCount + 10
 
 // PauseQuery goes in front of an inquiry that is repeated. It returns no row.
 const PauseQuery = `SELECT WHERE pg_sleep(0.05) IS NULL`
@@ -97,7 +102,7 @@ func (c *Case) MayHaveOrphan(f Findings) bool {
 }
 
 // ReadFindings takes the answers to an Inquiry. If they have no findings, the problem says why.
-func ReadFindings(answers []byte) (findings Findings, problem string) {
+func ReadFindings(answers []byte, now time.Time) (findings Findings, problem string) {
 	problem = "the server that was queried is not a primary"
 	for m := range wire.Messages(answers) {
 		if m.Type == wire.MsgErrorResponse {
@@ -112,14 +117,14 @@ func ReadFindings(answers []byte) (findings Findings, problem string) {
 		}
 		server, isPrimary := parseServer(row)
 		if isPrimary {
-			findings = findingsOf(server, row[serverColumnCount:])
+			findings = findingsOf(server, row[serverColumnCount:], now)
 			problem = ""
 		}
 	}
 	return findings, problem
 }
 
-func findingsOf(server Server, row [][]byte) Findings {
+func findingsOf(server Server, row [][]byte, now time.Time) Findings {
 	return Findings{
 		Server:              server,
 		Status:              Status(row[0]),
@@ -131,5 +136,14 @@ func findingsOf(server Server, row [][]byte) Findings {
 		HasUnknownExtension: string(row[6]) == "t",
 		HasRules:            string(row[7]) == "t",
 		LevelOfCode:         parseLevel(row[8]),
+		Started:             startOf(row[9], now),
 	}
+}
+
+func startOf(uptimeMicros []byte, now time.Time) time.Time {
+	uptime, err := strconv.ParseInt(string(uptimeMicros), 10, 64)
+	if err != nil {
+		return time.Time{}
+	}
+	return now.Add(-time.Duration(uptime) * time.Microsecond)
 }

@@ -90,10 +90,16 @@ func decideLocally(c Case, f Findings, t Testimony) Verdict {
 		return decideOnSameServer(f)
 	case t.IsPending:
 		return Verdict{Result: AskAgain, Why: "the monitor of the present primary has not seen its promotion or restart"}
-	case !t.continues(c.Server, f.Server):
+	case !t.continues(c.Server, f.Server), c.isTwin(f):
 		return unknown("the present primary is not known to continue the WAL of the lost one")
 	}
 	return decideAfterRecovery(c, f, t)
+}
+
+// isTwin reports whether the present primary has the lost server's timeline, but was running beside it. It is then no restart of that
+// server, even if it has taken over the address.
+func (c *Case) isTwin(f Findings) bool {
+	return f.Server.Timeline == c.Server.Timeline && !f.Server.HasSamePostmaster(c.Server) && f.Started.Before(c.Asked)
 }
 
 // NoID is the reason for a transaction about which no server can be asked.

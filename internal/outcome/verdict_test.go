@@ -118,6 +118,7 @@ func (p *failoverPlayer) ask(w *script.Words) []string {
 	statuses := map[string]Status{"committed": StatusCommitted, "aborted": StatusAborted, "open": StatusOpen, "forgotten": ""}
 	findings := Findings{
 		Server:              p.present,
+		Started:             p.clock.Now.Add(-time.Duration(number(w, "uptime", 0)) * time.Second),
 		Status:              statuses[w.Next()],
 		NamesStandbys:       w.Has("synchronous"),
 		TableIsLogged:       !w.Has("no-logged-table"),

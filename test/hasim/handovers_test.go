@@ -114,6 +114,7 @@ func TestPastHistoriesWithHandovers(t *testing.T) {
 		{seed: 97003451},                        // standbys that were left behind went on to a later timeline, and nobody dialled the primary's address
 		{seed: 98001740},                        // the standbys' connections hang right after they have gone over
 		{seed: 98002555},                        // a forked standby without a WAL receiver has the primary's position
+		{seed: 99001518},                        // a twin took the primary's address, and passed for that server after a restart
 	} {
 		past.resolves = resolvesByDefault(past.seed)
 		past.withHolds = past.resolves

@@ -82,6 +82,7 @@ func (w *world) newServer(n int, cluster uint64) *server {
 	}
 	s.id = fakepg.Identity{SystemID: cluster, Timeline: 1, LSN: 0x1000000, InRecovery: true, Synchronous: w.plan.synchronous}
 	s.id.Started = w.boot()
+	s.id.UpSince = time.Now()
 	s.note()
 	return s
 }
@@ -178,6 +179,7 @@ func (s *server) start(after time.Duration, standby bool, timeline uint32) {
 	var boots int64
 	s.change(func() {
 		s.id.Started = s.w.boot()
+		s.id.UpSince = time.Now()
 		boots = s.id.Started
 		s.life = starting
 		if standby {

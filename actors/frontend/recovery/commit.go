@@ -31,7 +31,7 @@ type Witness interface {
 
 func (r *Recovery) continueInquiry(m *Answered) any {
 	commit := r.plan.Commit
-	findings, problem := outcome.ReadFindings(m.Answers)
+	findings, problem := outcome.ReadFindings(m.Answers, time.Now())
 	if problem != "" {
 		return r.fail(replay.NotProved, problem)
 	}

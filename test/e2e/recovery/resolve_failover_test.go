@@ -2,8 +2,6 @@ package recovery
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -125,43 +123,6 @@ func TestResolveAfterPromotion(t *testing.T) {
 		release()
 		g.judge(clients...)
 	})
-}
-
-// The standby is pointed at a clone that Fencepost does not see. The clone commits other transactions under the clients' IDs.
-func TestResolveAfterPromotionBehindAClone(t *testing.T) {
-	t.Parallel()
-	g := newResolveGroup(t, Versions(t, "18")[0], 2)
-	primary, standby, clone := g.nodes[0], g.nodes[1], g.nodes[2]
-	g.Pooler.Edit(t, func(settings string) string {
-		return strings.Replace(settings, ", "+strconv.Quote(g.relays[clone].addr), "", 1)
-	})
-	g.Command("RELOAD")
-	Must(t, standby.Stop(t.Context(), pgcluster.Fast))
-	Must(t, standby.Follow(t.Context(), clone))
-	g.SQL("SELECT txid_current()")
-	end := g.Value("SELECT pg_current_wal_flush_lsn()::text")
-	Await(t, "the clone has all that the standby has", func() bool { return g.group.Holds(clone, "pg_last_wal_replay_lsn() >= '"+end+"'") })
-	Must(t, clone.Stop(t.Context(), pgcluster.Fast))
-	Must(t, os.Remove(filepath.Join(clone.DataDir, "standby.signal")))
-	Must(t, clone.Start(t.Context()))
-	// The primary stays ahead of the clone, so the standby only seems to lag.
-	g.SQL("INSERT INTO marks SELECT 'filler' FROM generate_series(1, 300)")
-	Must(t, standby.Start(t.Context()))
-	g.Node = clone
-	g.replicateTo(standby)
-
-	g.Node = primary
-	clients := g.strand(basicCommits, dropsCommitAnswer)
-	last := g.lastID()
-	Must(t, primary.Kill())
-	g.Node = clone
-	g.reuseIDs(last)
-	g.replicateTo(standby)
-	g.failOver(standby)
-	for _, c := range clients {
-		c.mayStayUnknown = true
-	}
-	g.judge(clients...)
 }
 
 // Near the end of its promotion a server shows the new timeline, and is still in recovery. recovery_end_command runs at that moment.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
@@ -41,6 +42,8 @@ type Identity struct {
 	PID uint32
 	// Started is when the server was started, in microseconds since 1970; 0: the same for every server.
 	Started int64
+	// UpSince gives its uptime.
+	UpSince time.Time
 	// Trouble, if not nil, is the error instead of an answer.
 	Trouble *Error
 	// Garbage, if not empty, is the only column of the only row instead of an answer.

@@ -155,7 +155,8 @@ func (e *Engine) findings(s *statement) [][]byte {
 	id, pid := e.Identity()
 	status := e.transactions.Status(pid, s.xid)
 	return append(id.runColumns(), []byte(status), boolText(id.Synchronous), boolText(s.name == loggedTable),
-		boolText(e.transactions.HasUnloggedTable()), boolText(false), boolText(false), boolText(false), boolText(false), []byte("off"))
+		boolText(e.transactions.HasUnloggedTable()), boolText(false), boolText(false), boolText(false), boolText(false), []byte("off"),
+		fmt.Append(nil, time.Since(id.UpSince).Microseconds()))
 }
 
 // runColumns are those of an outcome.Server.
