@@ -110,7 +110,7 @@ func (e *entry) changeShard(old *shard.Shard) {
 	}
 	e.counted = l.loop.Now()
 	l.reportTo(old, &shard.HostLost{Host: e.hp.host, Backend: e.b.ID(), Expected: true, Opened: e.b.OpenedAt(), At: e.counted})
-	l.report(&shard.Connected{Host: e.hp.host, Backend: e.b.ID(), At: e.b.OpenedAt()})
+	l.report(&shard.Connected{Host: e.hp.host, Backend: e.b.ID(), At: e.b.OpenedAt(), From: old})
 }
 
 // leaveShard ends the writes on a shard of whose elections the lane will hear no more. Its connections are being replaced already.

@@ -91,3 +91,26 @@ func (l knownStandbys) withRows(rows []election.HostRow) []election.HostRow {
 	}
 	return rows
 }
+
+// snapshot returns a copy that other goroutines may read.
+func (l knownStandbys) snapshot() *knownStandbys {
+	copied := make(knownStandbys, len(l))
+	for i, s := range l {
+		copied[i] = new(*s)
+	}
+	return &copied
+}
+
+// adoptStandby is for a connection that a reload has moved here from another shard. If its standby hangs already, this shard would
+// never learn that it is one, and its read would wait for ever.
+func (a *decider) adoptStandby(h role.Host, from *Shard) {
+	theirs := from.standbys.Load()
+	isKnown := a.mem.standbys.find(h) != nil || !a.election.Last(h).Asked.IsZero()
+	if isKnown || theirs == nil || theirs.find(h) == nil {
+		return
+	}
+	a.mem.standbys = append(a.mem.standbys, new(*theirs.find(h)))
+	if w := a.monitors.hosts[h]; w != nil {
+		w.standby = true
+	}
+}

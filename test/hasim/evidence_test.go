@@ -258,6 +258,7 @@ func (o *oracle) observed(m role.Observation, v *shard.View) {
 	promotion := o.promotion(&m)
 	if m.SystemID != 0 && m.Asked.After(o.cut) {
 		o.shown[host] = m
+		o.wasStandby[host] = m.Verdict == role.InRecovery
 	}
 	if !m.Asked.After(o.cut) || !o.listed(host) || v.SystemID == 0 {
 		return
@@ -280,6 +281,12 @@ func (o *oracle) lastAnswer(host string) role.Observation {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.shown[host]
+}
+
+func (o *oracle) lastAnsweredAsStandby(host string) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.wasStandby[host]
 }
 
 // promotion reports whether an answer shows that a server was promoted to its timeline: this one, or one that it follows.

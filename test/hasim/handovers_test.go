@@ -115,6 +115,7 @@ func TestPastHistoriesWithHandovers(t *testing.T) {
 		{seed: 98001740},                        // the standbys' connections hang right after they have gone over
 		{seed: 98002555},                        // a forked standby without a WAL receiver has the primary's position
 		{seed: 99001518},                        // a twin took the primary's address, and passed for that server after a restart
+		{seed: 100001938},                       // a reload replaces the shard while a read waits for a standby that hangs
 	} {
 		past.resolves = resolvesByDefault(past.seed)
 		past.withHolds = past.resolves

@@ -41,6 +41,7 @@ type oracle struct {
 	positive    map[hostOf]time.Time        // when the last writable answer that was taken in was asked for
 	known       map[uint64]uint32           // the highest timeline out of recovery that was taken in for sure, by cluster
 	heard       map[uint64]uint32           // … or perhaps
+	wasStandby  map[string]bool             // by the same answers, which a reload does not forget
 	shown       map[string]role.Observation // the last answer of each host with an identifier that the shard's actor was told
 	copies      copies
 	replaced    replacedView
@@ -108,7 +109,8 @@ type idle struct{ wrong time.Time }
 func newOracle(w *process) *oracle {
 	return &oracle{w: w, copies: newCopies(), awaits: w.plan.members > 1, asks: map[askID]*ask{}, gone: map[askID]bool{}, left: map[string]bool{}, leases: map[*backend.Backend]*held{},
 		against: map[string]time.Time{}, positive: map[hostOf]time.Time{}, known: map[uint64]uint32{}, heard: map[uint64]uint32{}, shown: map[string]role.Observation{},
-		hosts: w.plan.full, elected: map[string]time.Time{}, open: map[*backend.Backend]*idle{}, last: &shard.View{}}
+		wasStandby: map[string]bool{},
+		hosts:      w.plan.full, elected: map[string]time.Time{}, open: map[*backend.Backend]*idle{}, last: &shard.View{}}
 }
 
 // sent looks at a message on its way.

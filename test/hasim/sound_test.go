@@ -10,7 +10,6 @@ import (
 	"fencepost/actors/lane"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/health"
-	"fencepost/internal/role"
 )
 
 // What must not become of a cluster in which nothing is wrong, or not for long.
@@ -115,7 +114,7 @@ func (c *client) waits() {
 		return
 	}
 	on, why := all[len(all)-1], ""
-	i := incident{began: asked, standby: p.oracle.lastAnswer(on.remote.String()).Verdict == role.InRecovery}
+	i := incident{began: asked, standby: p.oracle.lastAnsweredAsStandby(on.remote.String())}
 	c.w.mu.Lock()
 	if s := on.to; !s.id.InRecovery && !s.truthAt(asked).id.InRecovery && !p.excused(leavesTheDeposed, i) {
 		why = p.deposed(written{on: s, timeline: s.id.Timeline}, slack)

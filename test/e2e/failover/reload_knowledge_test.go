@@ -42,6 +42,20 @@ var relistings = []struct {
 	{"a shard of another name", []string{"[shards.other]\nhosts = [A, B]", database("transaction", `shard = "other"`), database("session", `shard = "other"`)}},
 }
 
+func TestRenamedShardLeavesAFrozenStandby(t *testing.T) {
+	t.Parallel()
+	g := NewGroup(t, Front{Standbys: 1})
+	standby := g.Nodes[1]
+	reader := clientOn(g, standby, g.Transaction(), "standby", "")
+	reader.Does(t, "BEGIN; SELECT 1")
+	Must(t, standby.Freeze())
+	defer func() { Must(t, standby.Thaw()) }()
+	reloadWith(g, "[shards.other]\nhosts = [A, B]\nunhealthy_after = \"2s\"", database("transaction", `shard = "other"`))
+	_, err := Refused(reader, "SELECT 2")
+	Must(t, err, "a read on the frozen standby")
+	g.Logs("shard: silent")
+}
+
 func TestRenamedShardKeepsTransactions(t *testing.T) {
 	t.Parallel()
 	g := NewGroup(t, Front{Standbys: 1})
