@@ -116,6 +116,7 @@ func TestPastHistoriesWithHandovers(t *testing.T) {
 		{seed: 98002555},                        // a forked standby without a WAL receiver has the primary's position
 		{seed: 99001518},                        // a twin took the primary's address, and passed for that server after a restart
 		{seed: 100001938},                       // a reload replaces the shard while a read waits for a standby that hangs
+		{seed: 101000409},                       // a slow standby has the positions of a promoted server that has no WAL sender
 	} {
 		past.resolves = resolvesByDefault(past.seed)
 		past.withHolds = past.resolves

@@ -32,7 +32,7 @@ func (s *server) show() {
 		id.Ended = 1 + s.wal.head.commits
 		id.Disconnected = id.Receiver == 0
 	}
-	if s.w.resolves {
+	if s.w.hasWAL() {
 		id.Senders = s.senders()
 	}
 	if s.w.confirmsByWAL() && s.wal.run != nil {
@@ -50,7 +50,7 @@ func (s *server) senders() (n int) {
 		n++
 	}
 	for _, standby := range s.w.servers {
-		if standby.streamsFrom(s) {
+		if standby.streamsFrom(s) || standby.followsWithoutReceiver(s) {
 			n++
 		}
 	}
@@ -60,6 +60,13 @@ func (s *server) senders() (n int) {
 // streamsFrom reports whether a standby's WAL receiver is connected to a primary. With world.mu held.
 func (s *server) streamsFrom(p *server) bool {
 	return s.id.Receiver != 0 && s.wal.receiver.reign.of == p
+}
+
+// followsWithoutReceiver stands in for streamsFrom in the histories that do not track WAL receivers. With world.mu held.
+func (s *server) followsWithoutReceiver(p *server) bool {
+	isStandby := s.life == alive && s.id.InRecovery
+	hasItsTimeline := !p.id.InRecovery && s.id.Timeline == p.id.Timeline
+	return !s.w.resolves && isStandby && hasItsTimeline
 }
 
 // detach keeps all WAL from a standby until it is pointed at a new primary, or restarted.

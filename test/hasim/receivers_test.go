@@ -21,11 +21,10 @@ type receiver struct {
 
 // trackReceivers ends the connections that have lost one of their ends, and makes those that are due, each with a new process.
 func (w *world) trackReceivers() {
-	if !w.resolves {
-		return
-	}
-	for _, s := range w.servers {
-		s.trackReceiver()
+	if w.resolves {
+		for _, s := range w.servers {
+			s.trackReceiver()
+		}
 	}
 	for _, s := range w.servers {
 		s.show()

@@ -83,7 +83,7 @@ func (id Identity) Row(pid uint32) [][]byte {
 		if id.RecoveryEnd != 0 {
 			row[9] = lsnText(id.RecoveryEnd)
 		}
-		if id.Ended != 0 || id.Senders != 0 {
+		if id.Ended != 0 || id.Flushes {
 			row[6] = fmt.Append(nil, id.Senders)
 		}
 		if id.Ended != 0 {
