@@ -3,6 +3,8 @@
 # For make bench: the loads beside pgbench's select-only transactions over TCP.
 PARTS ?= $(if $(QUICK),,all)
 
+POOL_SCENES = pools-row-lock,pools-after-insert,pools-table-lock,pools-slow
+
 COMMITS_MATRIX = matrix -short -in-flight -after 2s -clients 40 -per-event 4
 COMMITS_EVENTS = crash,freeze,partition,switchover,crash-backend,crash-in-place
 
@@ -69,10 +71,15 @@ bench-sharing: ## fails if two event loops share a cache line that each transact
 	$(COUNT) sharing
 
 .PHONY: bench-overload
-bench-overload: ## what clients see when slow work fills the pool, beside PgBouncer; a missed aim fails (ONLY=scenes); five minutes
+bench-overload: ## what clients see when slow work fills the pool, beside PgBouncer; a missed aim fails (ONLY=scenes); seven minutes
 	$(call servers,18)
-	$(GO) run ./soak/bench/overload $(if $(ONLY),-only $(ONLY)) \
+	@scripts/install.sh java node python3-venv
+	@$(TEST_ENV) $(GO) run ./soak/bench/overload $(if $(ONLY),-only $(ONLY)) \
 		$(if $(FENCEPOST),-fencepost $(FENCEPOST)) $(if $(PGBOUNCER),-pgbouncer $(PGBOUNCER)) $(BENCHFLAGS)
+
+.PHONY: bench-pools
+bench-pools: ## those scenes of bench-overload whose clients are real drivers' pools (FENCEPOST=path); under three minutes
+	$(MAKE) bench-overload ONLY=$(or $(ONLY),$(POOL_SCENES))
 
 .PHONY: bench-tenants
 bench-tenants: ## 4, 50 and 500 pools under one limit, beside PgBouncer; a missed aim fails (ONLY=scenes; FENCEPOST=path); three minutes

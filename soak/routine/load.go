@@ -32,6 +32,10 @@ type application struct {
 	pools   map[int]pools.Pool
 }
 
+// workTime is how long an application holds a connection before its first statement. Without it, connections would almost always be
+// in their pools, and a process that simply exits would seldom hit a request.
+const workTime = 100 * time.Millisecond
+
 var allActions = []pools.Action{pools.Read, pools.Write, pools.Transaction}
 
 // startLoad returns when every pool has served a request.
@@ -86,7 +90,7 @@ func (l *lab) openPools(ctx context.Context, a *application, kind pools.Kind, ta
 		login := l.login(a.String(), a.route.addrs)
 		login.Database = databases()[place]
 		login.Target = target
-		pool := try.Get(kind.Open(pools.Config{Login: login, Configured: a.configured, Lifetime: l.lifetime(), Dir: l.dir}))
+		pool := try.Get(kind.Open(pools.Config{Login: login, Configured: a.configured, Lifetime: l.lifetime(), Dir: l.dir, WorkTime: workTime}))
 		l.atClose(func() error {
 			pool.Close()
 			return nil

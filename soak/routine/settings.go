@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"fencepost/soak/rig/product"
-	"fencepost/soak/rig/program"
 	"fencepost/soak/rig/try"
 )
 
@@ -32,12 +31,10 @@ func (l *lab) runInit(ctx context.Context) {
 		binds = append(binds, m.bind)
 	}
 	certificate := l.issueCertificate()
-	try.To(program.Run(exec.CommandContext(ctx, l.present, "init", l.settingsFile(),
+	l.settings = try.Get(product.Init(ctx, l.present, l.settingsFile(),
 		"--hosts", strings.Join(l.hosts(), ","), "--join", strings.Join(binds, ","), "--fleet-size", fmt.Sprint(fleetSize),
 		"--user", appUser, "--password", l.password, "--admin", adminUser, "--admin-password", adminPassword,
-		"--tls-cert", certificate.Cert, "--tls-key", certificate.Key)))
-	l.settings = product.Settings{}
-	try.To(l.settings.Add(string(try.Get(os.ReadFile(l.settingsFile())))))
+		"--tls-cert", certificate.Cert, "--tls-key", certificate.Key))
 	l.linger = cmp.Or(l.options.Linger, duration(l.settings, "drain_linger"))
 	l.edit(product.Settings{"fencepost": {
 		"proxy_protocol_networks": []string{balancerSource},

@@ -19,33 +19,33 @@ import (
 // Lab has the programs of a run. Its methods end the scene at an error, through package try.
 type Lab struct {
 	Version string // the major version of PostgreSQL
+	Dir     string // is removed at the end of the run
+	Program string // Fencepost
 
-	dir           string
 	account       *syscall.Credential
-	program       string
 	pgbouncerArgv []string
 }
 
 // newLab gets the programs, and prints their versions.
 func newLab(ctx context.Context, dir string, o options) *Lab {
-	l := &Lab{Version: o.version, dir: dir, pgbouncerArgv: []string{o.pgbouncer}}
+	l := &Lab{Version: o.version, Dir: dir, pgbouncerArgv: []string{o.pgbouncer}}
 	fmt.Fprintln(os.Stderr, "getting Fencepost and PgBouncer")
 	l.account = try.Get(program.ServerAccount())
-	l.program = try.Get(product.Build(ctx, o.fencepost, dir))
+	l.Program = try.Get(product.Build(ctx, o.fencepost, dir))
 	if o.pgbouncer == "" {
 		argv, _, err := debian.Find(ctx, dir, debian.PgBouncer)
 		try.To(err)
 		l.pgbouncerArgv = argv
 	}
-	fmt.Println(program.Version(l.program, "version"))
+	fmt.Println(program.Version(l.Program, "version"))
 	fmt.Println(program.Version(append(slices.Clone(l.pgbouncerArgv), "-V")...))
 	return l
 }
 
 // StartFencepost returns when Fencepost accepts clients at addr. The caller ends the process.
 func (l *Lab) StartFencepost(ctx context.Context, settings product.Settings) (addr string, _ *program.Process) {
-	dir := try.Get(program.Folder(l.dir, "fencepost", nil))
-	started := try.Get(product.Start(ctx, product.Config{Program: l.program, Dir: dir, Settings: settings}))
+	dir := try.Get(program.Folder(l.Dir, "fencepost", nil))
+	started := try.Get(product.Start(ctx, product.Config{Program: l.Program, Dir: dir, Settings: settings}))
 	return started.Addr, started.Process()
 }
 
@@ -55,7 +55,7 @@ func (l *Lab) StartPgBouncer(ctx context.Context, c pgbouncer.Config) (addr stri
 	try.To(err)
 	c.Name = "pgbouncer"
 	c.Argv = l.pgbouncerArgv
-	c.Dir = try.Get(program.Folder(l.dir, c.Name, l.account))
+	c.Dir = try.Get(program.Folder(l.Dir, c.Name, l.account))
 	c.Addr = addr
 	c.As = l.account
 	process := try.Get(pgbouncer.Start(c))

@@ -1,6 +1,6 @@
 // Command overload measures what clients see when slow work fills a pool of ten. It runs each scene through PgBouncer, through Fencepost
-// as it is by default, and with quick_pool_size on one and on two event loops. It fails if an aim is missed. docs/dev/benchmark.md
-// describes the method.
+// as it is by default, and with quick_pool_size on one and on two event loops. Further scenes have real drivers' pools as their clients.
+// It fails if an aim is missed. docs/dev/benchmark.md describes the method.
 package main
 
 import (
@@ -21,6 +21,10 @@ func main() {
 func playAndReport(ctx context.Context, programs *beside.Lab, s scene) (problems figures.Problems) {
 	l := &lab{programs}
 	fmt.Printf("\n%s: %s\n", s.name, s.about)
+	if s.realPools != nil {
+		fmt.Print(reportRealPools(s, l.playWithRealPools(ctx, s), &problems))
+		return problems
+	}
 	fmt.Print(report(s, try.Get(l.playOnAllArms(ctx, s)), &problems))
 	return problems
 }

@@ -2,6 +2,8 @@ package main
 
 import (
 	"fmt"
+	"math"
+	"slices"
 	"time"
 
 	"fencepost/soak/rig/figures"
@@ -58,6 +60,50 @@ func (o *outcome) miss(a aim, without *outcome) string {
 		return fmt.Sprintf("fewer than %.1f requests a second are answered", minUsefulRate)
 	case a == recovers && len(o.givenUp.All()) > 0:
 		return "clients still give up"
+	}
+	return ""
+}
+
+// reportRealPools is report for a scene with real pools.
+func reportRealPools(s scene, loads []*pooledLoad, problems *figures.Problems) string {
+	table := figures.Table{FirstNumber: 2,
+		Head: []string{"pool", "requests", "fast median, ms", "longest, ms", "unanswered", "errors", "overtook"}}
+	for _, p := range loads {
+		table.Add(p.library, p.style.name, milliseconds(p.quantile(0.5)), milliseconds(p.quantile(1)),
+			p.unanswered(), len(p.failures.All()), p.overtook)
+		missed := p.miss()
+		problems.If(missed != "", "%s, %s, %s: %s", s.name, p.library, p.style.name, missed)
+	}
+	return table.Text("  ")
+}
+
+// never is the time of a fast request that has failed, or was not answered during its scene.
+const never = time.Duration(math.MaxInt64)
+
+func milliseconds(d time.Duration) string {
+	if d == never {
+		return "no answer"
+	}
+	return fmt.Sprint(d.Milliseconds())
+}
+
+func (p *pooledLoad) unanswered() int { return fastRequests - len(p.took) }
+
+func (p *pooledLoad) quantile(q float64) time.Duration {
+	missing := slices.Repeat([]time.Duration{never}, p.unanswered())
+	return figures.Quantile(slices.Concat(p.took, missing), q)
+}
+
+// miss says how the aim was missed, or returns "".
+func (p *pooledLoad) miss() string {
+	failures := p.failures.All()
+	switch {
+	case len(failures) > 0:
+		return fmt.Sprintf("%d errors, the first: %v", len(failures), failures[0])
+	case p.quantile(0.5) >= maxFastMedian:
+		return fmt.Sprintf("the median is not under %v", maxFastMedian)
+	case p.overtook <= fastRequests/2:
+		return "too few requests have overtaken, so the median is not that of a congested pool"
 	}
 	return ""
 }

@@ -11,6 +11,15 @@ type scene struct {
 	lock string
 	// serverIsFull leaves the server no room beyond the pool. needsCPU keeps the arms from running at the same time.
 	serverIsFull, needsCPU bool
+	// realPools takes the place of applications in a scene whose clients are those of package pools.
+	realPools *slowWork
+}
+
+// slowWork is what an application with a real pool does beside its fast requests.
+type slowWork struct {
+	sql string
+	// followsInsert has each slow client begin with a fast request that calls nextval(), so that its connection is kept for lastval().
+	followsInsert bool
 }
 
 // application is either a number of clients that each send one request after the other, or requests that arrive at a rate.
@@ -53,10 +62,21 @@ func transaction(steps ...step) []step {
 	return append(append([]step{{sql: "BEGIN"}}, steps...), step{sql: "COMMIT"})
 }
 
-const fastRead = "SELECT pg_sleep(0.002) FROM calm"
+const (
+	fastRead  = "SELECT pg_sleep(0.002) FROM calm"
+	updateRow = "UPDATE hot SET n = n + 1"
+	lockRow   = "UPDATE hot SET n = 1"
+	lockTable = "LOCK hot"
+)
+
+// These are the times in a scene at which the blocked and the fast requests begin.
+const (
+	blockedFrom = 1200 * time.Millisecond
+	fastFrom    = 2 * time.Second
+)
 
 func fast(steps []step, a aim) application {
-	return application{label: "fast", rate: 100, name: "web", steps: steps, from: 2 * time.Second, aim: a}
+	return application{label: "fast", rate: 100, name: "web", steps: steps, from: fastFrom, aim: a}
 }
 
 func slow(name string, steps []step) application {
@@ -64,7 +84,7 @@ func slow(name string, steps []step) application {
 }
 
 func blocked(steps []step) application {
-	return application{label: "blocked", clients: 50, name: "web", steps: steps, from: 1200 * time.Millisecond}
+	return application{label: "blocked", clients: 50, name: "web", steps: steps, from: blockedFrom}
 }
 
 func (a application) withNames(n int) application {
@@ -93,12 +113,12 @@ var scenes = []scene{
 	{name: "one-name", about: "the same under one application_name", duration: long,
 		applications: []application{fast(statement(fastRead), staysFast), slow("web", oneSecond)}},
 	{name: "row-lock", about: "50 transactions wait for one row, and others under the same name want another table", duration: short,
-		lock: "UPDATE hot SET n = 1",
+		lock: lockRow,
 		applications: []application{
 			fast(transaction(step{sql: fastRead}), staysFast),
-			blocked(transaction(step{sql: "SELECT 1"}, step{sql: "UPDATE hot SET n = n + 1"}))}},
+			blocked(transaction(step{sql: "SELECT 1"}, step{sql: updateRow}))}},
 	{name: "table-lock", about: "50 statements wait for a table, and others under the same name want another", duration: short,
-		lock:         "LOCK hot",
+		lock:         lockTable,
 		applications: []application{fast(statement(fastRead), staysFast), blocked(statement("SELECT n FROM hot"))}},
 	{name: "idle", about: "100 clients sit idle in each transaction for 1 s, under the same name as the fast ones", duration: long,
 		applications: []application{
@@ -110,7 +130,7 @@ var scenes = []scene{
 			{label: "patient", rate: 1, name: "web", steps: stormSteps, until: long},
 			{label: "after", rate: 12.5, name: "web", steps: stormSteps, patience: time.Second, from: long, settling: 3 * time.Second, aim: recovers}}},
 
-	// In the remaining scenes quick_pool_size could do harm.
+	// In the next seven scenes quick_pool_size could do harm.
 	{name: "uniform", about: "100 clients with statements of 20 ms on average", duration: short,
 		applications: []application{slow("web", statement("SELECT pg_sleep(random() * 0.04)"))}},
 	{name: "only-slow", about: "40 clients with statements of 1 s on average, under 100 names", duration: long,
@@ -129,4 +149,13 @@ var scenes = []scene{
 		applications: []application{
 			fast(statement("SELECT n FROM calm"), onlyShown),
 			slow("batch", statement("SELECT count(*) FROM (SELECT generate_series(1, 2000000)) AS s")).withClients(40)}},
+
+	{name: "pools-row-lock", about: "three requests of a real pool wait for one row, and a fourth writes to another table", duration: long,
+		lock: lockRow, realPools: &slowWork{sql: updateRow}},
+	{name: "pools-after-insert", about: "three requests wait for one row, each just after an INSERT with a serial column", duration: long,
+		lock: lockRow, realPools: &slowWork{sql: updateRow, followsInsert: true}},
+	{name: "pools-table-lock", about: "three requests of a real pool wait for a table, and a fourth writes to another", duration: long,
+		lock: lockTable, realPools: &slowWork{sql: "SELECT n FROM hot"}},
+	{name: "pools-slow", about: "three clients of a real pool run statements of 1 s, and a fourth writes", duration: long,
+		realPools: &slowWork{sql: "SELECT pg_sleep(1)"}},
 }

@@ -2,13 +2,18 @@ package product
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"maps"
 	"net"
+	"os"
+	"os/exec"
 
 	"github.com/BurntSushi/toml"
 
 	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/program"
+	"fencepost/soak/rig/try"
 )
 
 // Section is a section of a settings file, or what a key has in braces: keys with strings, numbers, bools or lists.
@@ -27,6 +32,14 @@ type Settings map[string]Section
 
 // AnyRole is a shard's hosts: one, which is not asked for its role.
 func AnyRole(addr string) []Section { return []Section{{"addr": addr, "role": "any"}} }
+
+// Init has the Fencepost in binary write a first settings file with these flags, and returns what it has written.
+func Init(ctx context.Context, binary, file string, flags ...string) (_ Settings, err error) {
+	defer try.Catch(&err)
+	try.To(program.Run(exec.CommandContext(ctx, binary, append([]string{"init", file}, flags...)...)))
+	settings := Settings{}
+	return settings, settings.Add(string(try.Get(os.ReadFile(file))))
+}
 
 // Add reads TOML and puts it over what there is, key by key.
 func (s Settings) Add(text string) error {

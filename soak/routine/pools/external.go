@@ -50,13 +50,13 @@ func openHikariCP(c Config) (Pool, error) {
 	return startExternal(c, java, "App.java", "JDBC_URL="+c.jdbcURL())
 }
 
-func openPython(library string) func(Config) (Pool, error) {
+func openPython(library string, env ...string) func(Config) (Pool, error) {
 	return func(c Config) (Pool, error) {
 		python, err := fetch.Python(fetch.Psycopg, "psycopg-pool==3.3.0", fetch.Psycopg2, "SQLAlchemy==2.0.44")
 		if err != nil {
 			return nil, err
 		}
-		return startExternal(c, []string{python}, "with_"+library+".py")
+		return startExternal(c, []string{python}, "with_"+library+".py", env...)
 	}
 }
 
@@ -86,7 +86,7 @@ func startExternal(c Config, interpreter []string, source string, env ...string)
 	input, requests, err := os.Pipe()
 	try.To(err)
 	defer input.Close()
-	env = append(env, fmt.Sprint("CONFIGURED=", c.Configured), fmt.Sprint("WORK_MS=", workTime.Milliseconds()))
+	env = append(env, fmt.Sprint("CONFIGURED=", c.Configured), fmt.Sprint("WORK_MS=", c.WorkTime.Milliseconds()), "SLOW_SQL="+c.SlowSQL)
 	e := &external{requests: requests}
 	e.process, err = program.Start(program.Command{
 		Name: c.Application,

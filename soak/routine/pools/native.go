@@ -20,7 +20,10 @@ const (
 	insertRow  = "INSERT INTO ledger (client, n) VALUES ($1, $2)"
 )
 
-type pgxPool struct{ *pgxpool.Pool }
+type pgxPool struct {
+	*pgxpool.Pool
+	config Config
+}
 
 func openPgxpool(c Config) (Pool, error) {
 	config, err := pgxpool.ParseConfig(c.pgxURL())
@@ -32,7 +35,7 @@ func openPgxpool(c Config) (Pool, error) {
 		config.MaxConnLifetime = c.Lifetime // pool_max_conn_lifetime in a connection string
 	}
 	pool, err := pgxpool.NewWithConfig(context.Background(), config)
-	return pgxPool{pool}, err
+	return pgxPool{pool, c}, err
 }
 
 func (p pgxPool) Serve(ctx context.Context, r Request) (checkout time.Duration, err error) {
@@ -42,7 +45,7 @@ func (p pgxPool) Serve(ctx context.Context, r Request) (checkout time.Duration, 
 	checkout = time.Since(began)
 	try.To(err)
 	defer conn.Release()
-	try.To(poll.For(ctx, workTime))
+	try.To(poll.For(ctx, p.config.WorkTime))
 	var name string
 	switch r.Action {
 	case Read:
@@ -55,11 +58,21 @@ func (p pgxPool) Serve(ctx context.Context, r Request) (checkout time.Duration, 
 		try.To(tx.QueryRow(ctx, selectItem, r.Client).Scan(&name))
 		try.Get(tx.Exec(ctx, insertRow, r.Client, r.N))
 		try.To(tx.Commit(ctx))
+	case Slow:
+		try.Get(conn.Exec(ctx, p.config.SlowSQL))
+	case SlowTransaction:
+		tx := try.Get(conn.Begin(ctx))
+		defer tx.Rollback(ctx) //nolint:errcheck // The first error is the one that counts.
+		try.Get(tx.Exec(ctx, p.config.SlowSQL))
+		try.To(tx.Commit(ctx))
 	}
 	return checkout, nil
 }
 
-type sqlPool struct{ db *sql.DB }
+type sqlPool struct {
+	db     *sql.DB
+	config Config
+}
 
 func openDatabaseSQL(c Config) (Pool, error) {
 	config, err := pgx.ParseConfig(c.pgxURL())
@@ -70,7 +83,7 @@ func openDatabaseSQL(c Config) (Pool, error) {
 	if c.Configured {
 		db.SetConnMaxLifetime(c.Lifetime)
 	}
-	return sqlPool{db}, nil
+	return sqlPool{db, c}, nil
 }
 
 func (p sqlPool) Serve(ctx context.Context, r Request) (checkout time.Duration, err error) {
@@ -80,7 +93,7 @@ func (p sqlPool) Serve(ctx context.Context, r Request) (checkout time.Duration, 
 	checkout = time.Since(began)
 	try.To(err)
 	defer conn.Close()
-	try.To(poll.For(ctx, workTime))
+	try.To(poll.For(ctx, p.config.WorkTime))
 	var name string
 	switch r.Action {
 	case Read:
@@ -92,6 +105,13 @@ func (p sqlPool) Serve(ctx context.Context, r Request) (checkout time.Duration, 
 		defer tx.Rollback() //nolint:errcheck // The first error is the one that counts.
 		try.To(tx.QueryRowContext(ctx, selectItem, r.Client).Scan(&name))
 		try.Get(tx.ExecContext(ctx, insertRow, r.Client, r.N))
+		try.To(tx.Commit())
+	case Slow:
+		try.Get(conn.ExecContext(ctx, p.config.SlowSQL))
+	case SlowTransaction:
+		tx := try.Get(conn.BeginTx(ctx, nil))
+		defer tx.Rollback() //nolint:errcheck // The first error is the one that counts.
+		try.Get(tx.ExecContext(ctx, p.config.SlowSQL))
 		try.To(tx.Commit())
 	}
 	return checkout, nil

@@ -12,10 +12,6 @@ import (
 // Schema creates the table that the application reads. It writes to ledger.Table.
 const Schema = "CREATE TABLE item AS SELECT id, 'item ' || id AS name FROM generate_series(1, 100) id"
 
-// workTime is how long an application holds a connection before its first statement. Without it, connections would almost always be
-// in their pools, and a process that simply exits would seldom hit a request.
-const workTime = 100 * time.Millisecond
-
 // Action is what a request does.
 type Action string
 
@@ -24,6 +20,9 @@ const (
 	Read        Action = "read"        // one SELECT
 	Write       Action = "write"       // one INSERT in autocommit mode
 	Transaction Action = "transaction" // both in one transaction
+
+	Slow            Action = "slow"             // Config.SlowSQL in autocommit mode
+	SlowTransaction Action = "slow-transaction" // the same in a transaction
 )
 
 // Request is one use of a pooled connection. Client and N are the row that it writes. N is unique among a pool's requests.
@@ -47,6 +46,8 @@ type Config struct {
 	Configured bool          // whether the pool has its one line
 	Lifetime   time.Duration // in whole seconds, for a pool whose line limits the age of a connection
 	Dir        string        // an existing folder for the application's source
+	WorkTime   time.Duration // how long a request holds its connection before its first statement
+	SlowSQL    string        // a statement without parameters, for the slow actions
 }
 
 // Kind is a pool's library.
@@ -57,15 +58,21 @@ type Kind struct {
 	Open func(Config) (Pool, error)
 }
 
-// Pgxpool is the pool that is cheapest to start many times.
-var Pgxpool = Kind{"pgxpool", true, openPgxpool}
+var (
+	// Pgxpool is the pool that is cheapest to start many times.
+	Pgxpool = Kind{"pgxpool", true, openPgxpool}
+	// PsycopgPool pings at each checkout if it is configured.
+	PsycopgPool = Kind{"psycopg_pool", true, openPython("psycopg_pool")}
+	// SQLAlchemyOnPsycopg3 does so too. Its ping is an empty statement, while that with psycopg2 is SELECT 1.
+	SQLAlchemyOnPsycopg3 = Kind{"SQLAlchemy, psycopg 3", true, openPython("sqlalchemy", "DRIVER=psycopg")}
+)
 
 // Kinds are all six.
 var Kinds = []Kind{
 	{"HikariCP", true, openHikariCP},
 	Pgxpool,
 	{"database/sql", true, openDatabaseSQL},
-	{"psycopg_pool", true, openPython("psycopg_pool")},
-	{"SQLAlchemy", true, openPython("sqlalchemy")},
+	PsycopgPool,
+	{"SQLAlchemy", true, openPython("sqlalchemy", "DRIVER=psycopg2")},
 	{"node-postgres", false, openNodePostgres},
 }

@@ -43,12 +43,24 @@ public class App {
         switch (action) {
             case "read" -> read(connection, client);
             case "write" -> write(connection, client, n);
+            case "slow" -> runSlow(connection);
+            case "slow-transaction" -> {
+                connection.setAutoCommit(false);
+                runSlow(connection);
+                connection.commit();
+            }
             default -> {
                 connection.setAutoCommit(false);
                 read(connection, client);
                 write(connection, client, n);
                 connection.commit();
             }
+        }
+    }
+
+    private static void runSlow(Connection connection) throws SQLException {
+        try (PreparedStatement slow = connection.prepareStatement(System.getenv("SLOW_SQL"))) {
+            slow.execute();
         }
     }
 

@@ -30,6 +30,12 @@ async function run(connection, action, client, n) {
     await connection.query(SELECT, [client]);
   } else if (action === 'write') {
     await connection.query(INSERT, [client, n]);
+  } else if (action === 'slow') {
+    await connection.query(process.env.SLOW_SQL);
+  } else if (action === 'slow-transaction') {
+    await connection.query('BEGIN');
+    await connection.query(process.env.SLOW_SQL);
+    await connection.query('COMMIT');
   } else {
     await connection.query('BEGIN');
     await connection.query(SELECT, [client]);

@@ -12,8 +12,19 @@ CONFIGURED: bool = os.environ["CONFIGURED"] == "true"
 WORK_MS: int = int(os.environ["WORK_MS"])
 SELECT: str = "SELECT name FROM item WHERE id = %s"
 INSERT: str = "INSERT INTO ledger (client, n) VALUES (%s, %s)"
+SLOW_SQL: str = os.environ["SLOW_SQL"]
+TRANSACTIONS: set[str] = {"transaction", "slow-transaction"}
 
 Connection = TypeVar("Connection")
+
+
+def statements(action: str, client: int, n: int) -> list[tuple[str, tuple[int, ...]]]:
+    """Return what a request runs, with the parameters."""
+    read = (SELECT, (client,))
+    write = (INSERT, (client, n))
+    slow = (SLOW_SQL, ())
+    by_action = {"read": [read], "write": [write], "transaction": [read, write], "slow": [slow], "slow-transaction": [slow]}
+    return by_action[action]
 
 
 def serve(

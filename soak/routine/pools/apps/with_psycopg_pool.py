@@ -3,15 +3,13 @@
 from psycopg import Connection
 from psycopg_pool import ConnectionPool
 
-from serving import CONFIGURED, INSERT, SELECT, serve
+from serving import CONFIGURED, TRANSACTIONS, serve, statements
 
 
 def run(connection: Connection, action: str, client: int, n: int) -> None:
-    connection.autocommit = action != "transaction"
-    if action != "write":
-        connection.execute(SELECT, (client,))
-    if action != "read":
-        connection.execute(INSERT, (client, n))
+    connection.autocommit = action not in TRANSACTIONS
+    for sql, parameters in statements(action, client, n):
+        connection.execute(sql, parameters)
     connection.commit()
 
 

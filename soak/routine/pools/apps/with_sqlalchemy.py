@@ -1,24 +1,24 @@
-"""The application on SQLAlchemy with psycopg2."""
+"""The application on SQLAlchemy with psycopg2 or psycopg."""
+
+import os
 
 from sqlalchemy import Connection, create_engine
 from sqlalchemy.exc import DBAPIError
 
-from serving import CONFIGURED, INSERT, SELECT, serve
+from serving import CONFIGURED, TRANSACTIONS, serve, statements
 
 
 def run(connection: Connection, action: str, client: int, n: int) -> None:
-    if action != "transaction":
+    if action not in TRANSACTIONS:
         connection.execution_options(isolation_level="AUTOCOMMIT")
-    if action != "write":
-        connection.exec_driver_sql(SELECT, (client,))
-    if action != "read":
-        connection.exec_driver_sql(INSERT, (client, n))
+    for sql, parameters in statements(action, client, n):
+        connection.exec_driver_sql(sql, parameters)
     connection.commit()
 
 
 def sqlstate(error: Exception) -> str | None:
-    return error.orig.pgcode if isinstance(error, DBAPIError) else None
+    return error.orig.diag.sqlstate if isinstance(error, DBAPIError) else None
 
 
-engine = create_engine("postgresql+psycopg2://", pool_pre_ping=CONFIGURED)
+engine = create_engine(f"postgresql+{os.environ['DRIVER']}://", pool_pre_ping=CONFIGURED)
 serve(engine.connect, run, sqlstate)
