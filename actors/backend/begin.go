@@ -5,34 +5,49 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
 
 // Begin is a BEGIN whose client has been answered, and which no server has got yet (docs/dev/decisions/0040-preludes.md).
-type Begin uint8
+type Begin struct {
+	Form  BeginForm
+	Modes sqltext.Modes
+}
 
-// The ways in which the client sent it.
+// BeginForm says what the client's unnamed portal is. Inside a transaction it stays until the next one replaces it.
+type BeginForm uint8
+
+// The forms.
 const (
-	NoBegin     Begin = iota
-	QueryBegin        // as a Query
-	PortalBegin       // by the unnamed portal, which is there until the next one replaces it
+	NoBegin     BeginForm = iota
+	QueryBegin            // there is none, because the BEGIN was a Query
+	PortalBegin           // it is that of the BEGIN
+	PingedBegin           // it is that of an empty statement after the BEGIN
+	BeginForms            // the number of forms
 )
 
-var (
-	portalBegin = slices.Concat(encode(&pgproto3.Parse{Query: "BEGIN"}), encode(&pgproto3.Bind{}), encode(&pgproto3.Execute{}))
-
-	// begins use the extended protocol and have no Sync. So a server that fails one skips what follows, which would otherwise commit
-	// by itself.
-	begins = [...]Prelude{
-		QueryBegin:  preludeOf(slices.Concat(portalBegin, encode(&pgproto3.Close{ObjectType: wire.ObjectPortal}))),
-		PortalBegin: preludeOf(portalBegin),
+// begins use the extended protocol and have no Sync. So a server that fails one skips what follows, which would otherwise commit by itself.
+var begins = func() (all [sqltext.AllModes][BeginForms]Prelude) {
+	for modes := range sqltext.AllModes {
+		begin := runUnnamed(modes.BeginSQL())
+		all[modes][QueryBegin] = preludeOf(slices.Concat(begin, encode(&pgproto3.Close{ObjectType: wire.ObjectPortal})))
+		all[modes][PortalBegin] = preludeOf(begin)
+		all[modes][PingedBegin] = preludeOf(slices.Concat(begin, runUnnamed("")))
 	}
-)
+	return all
+}()
+
+func runUnnamed(sql string) []byte {
+	return slices.Concat(encode(&pgproto3.Parse{Query: sql}), encode(&pgproto3.Bind{}), encode(&pgproto3.Execute{}))
+}
+
+func (g Begin) prelude() *Prelude { return &begins[g.Modes][g.Form] }
 
 func preludeOf(messages []byte) Prelude { return Prelude{messages: messages, types: typesOf(messages)} }
 
 // AsRequest returns the BEGIN as a request of its own.
-func (g Begin) AsRequest() []byte { return wire.AppendSync(slices.Clone(begins[g].messages)) }
+func (g Begin) AsRequest() []byte { return wire.AppendSync(slices.Clone(g.prelude().messages)) }
 
 // PrecedeWithBegin has a BEGIN sent in front of the request, by the rules of Precede and after a Prelude that was given to it. From here
 // on the conversation is inside the transaction.
@@ -50,5 +65,5 @@ func (b *Backend) PrecedingBegin() Begin { return b.prelude.begin }
 // BeginIsUnanswered reports whether such a BEGIN was sent, and the server has not shown that it got beyond it. A server keeps its
 // answers back until the request ends or the server does. So the request has certainly not run only if there is a LastCode as well.
 func (b *Backend) BeginIsUnanswered() bool {
-	return b.InPrelude() && b.prelude.begin != NoBegin
+	return b.InPrelude() && b.prelude.begin.Form != NoBegin
 }

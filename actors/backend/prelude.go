@@ -3,8 +3,6 @@ package backend
 import (
 	"slices"
 
-	"github.com/jackc/pgx/v5/pgproto3"
-
 	"fencepost/internal/conversation"
 	"fencepost/internal/state"
 	"fencepost/internal/wire"
@@ -27,7 +25,7 @@ func NewPrelude(statements []string, settings state.Settings, removes Residue) *
 	statements = slices.Concat([]string{"BEGIN ISOLATION LEVEL READ COMMITTED"}, statements, []string{"COMMIT"})
 	p := &Prelude{settings: settings, removes: removes}
 	for _, sql := range statements {
-		p.messages = slices.Concat(p.messages, encode(&pgproto3.Parse{Query: sql}), encode(&pgproto3.Bind{}), encode(&pgproto3.Execute{}))
+		p.messages = slices.Concat(p.messages, runUnnamed(sql))
 	}
 	p.types = typesOf(p.messages)
 	return p
@@ -94,7 +92,7 @@ func (b *Backend) ResidueForRequest() Residue {
 
 // putPreludeInFrontOf returns the prelude's messages followed by p, and notes them as sent.
 func (b *Backend) putPreludeInFrontOf(p []byte) []byte {
-	r, begin := &b.prelude, &begins[b.prelude.begin]
+	r, begin := &b.prelude, b.prelude.begin.prelude()
 	r.isUnsent = false
 	r.mutesReports = true
 	b.conversation.SentPrelude(begin.types)

@@ -123,7 +123,7 @@ func (f *Frontend) takeBackFor(why retryReason) (wasSent bool) {
 	case why == failedPrelude:
 		sent = l.Backend.PrecededRequest()
 		f.Conn.Stash(f.Conn.Stashed()[l.unsentAfterPrelude:])
-		f.opening = deferredBegins[l.Backend.PrecedingBegin()]
+		f.opening = openingOf(l.Backend.PrecedingBegin())
 		f.attempt.preludeFailed = true
 		f.terminated = false
 	}

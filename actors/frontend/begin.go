@@ -6,6 +6,7 @@ import (
 	"fencepost/actors/frontend/relay"
 	"fencepost/actors/frontend/shared"
 	"fencepost/actors/frontend/standby"
+	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/replay"
@@ -14,7 +15,7 @@ import (
 	"fencepost/internal/wire"
 )
 
-// With defer_begin, or in a congested pool, Fencepost answers a plain BEGIN itself. The client is then inside a transaction without a
+// With defer_begin, or in a congested pool, Fencepost answers a BEGIN itself. The client is then inside a transaction without a
 // server connection (Frontend.opening), and the BEGIN goes out in front of its next request. If that request is a plain COMMIT or ROLLBACK,
 // no server ever hears of the transaction (docs/dev/decisions/0040-preludes.md).
 
@@ -25,8 +26,18 @@ type opening struct {
 	moved *standby.MovedTransaction
 }
 
-// deferredBegins are the openings of a plain BEGIN. There is none for backend.NoBegin.
-var deferredBegins = [...]*opening{backend.QueryBegin: {begin: backend.QueryBegin}, backend.PortalBegin: {begin: backend.PortalBegin}}
+// deferredBegins spares each transaction an allocation.
+var deferredBegins = func() (all [sqltext.AllModes][backend.BeginForms]*opening) {
+	for modes := range sqltext.AllModes {
+		for form := backend.QueryBegin; form < backend.BeginForms; form++ {
+			all[modes][form] = &opening{begin: backend.Begin{Form: form, Modes: modes}}
+		}
+	}
+	return all
+}()
+
+// openingOf returns nil for backend.NoBegin.
+func openingOf(begin backend.Begin) *opening { return deferredBegins[begin.Modes][begin.Form] }
 
 // usesDeferredBegin reports whether a BEGIN is deferred now, or was when the client's open transaction began.
 func (f *Frontend) usesDeferredBegin() bool {
@@ -40,10 +51,20 @@ func (f *Frontend) readBare(p []byte) (request.Bare, bool) {
 		return request.Bare{}, false
 	}
 	bare, isBare := f.Reader.ReadBare(p, f.session.Prepared())
+	if !isBare || bare.Modes != 0 && f.needsServerFor(bare.Modes) {
+		return bare, false
+	}
 	begins := bare.Kind == sqltext.Begin
 	inTransaction := f.opening != nil
 	getsWarning := begins == inTransaction // which only the server can give
-	return bare, isBare && !getsWarning && allowsBare(f.Route, bare, len(p))
+	return bare, !getsWarning && relayAllows(f.Route, bare.IsExtended, len(p))
+}
+
+// needsServerFor reports whether the modes of a BEGIN choose its server, or may be refused by it.
+func (f *Frontend) needsServerFor(modes sqltext.Modes) bool {
+	choosesServer := modes.IsReadOnly() && f.readsMayUseStandbys()
+	mayBeRefused := modes.NeedsPrimary() && f.Target != lane.ReadWrite
+	return choosesServer || mayBeRefused
 }
 
 // answerWithoutServer answers an idle client's request p if readBare allows that, and reports whether it has.
@@ -62,9 +83,9 @@ func (f *Frontend) answerWithoutServer(p []byte) bool {
 		f.endOpening(f.session.Told)
 		f.countTransaction(now.Sub(f.txBegan))
 	case bare.IsExtended:
-		f.opening = deferredBegins[backend.PortalBegin]
+		f.opening = openingOf(backend.Begin{Form: backend.PortalBegin, Modes: bare.Modes})
 	default:
-		f.opening = deferredBegins[backend.QueryBegin]
+		f.opening = openingOf(backend.Begin{Form: backend.QueryBegin, Modes: bare.Modes})
 	}
 	f.txBegan = now
 	f.requested = now
@@ -105,6 +126,9 @@ func (f *Frontend) noteBare(bare request.Bare, sent, answer []byte) {
 	if bare.IsExtended {
 		f.Stats.Binds++
 	}
+	if bare.IsDescribed {
+		f.session.DescribesPortals = true
+	}
 	f.Stats.Queries++
 	f.Stats.Query.Observe(0)
 	f.Stats.Received += uint64(len(sent))
@@ -128,7 +152,7 @@ func (f *Frontend) sendDeferredBegin() bool {
 		}
 		b.PrecedeWithBegin(f.opening.begin, first, f.session.Told)
 	}
-	l.Journal.BeginDeferred(&f.Route.Failover)
+	l.Journal.BeginDeferred(&f.Route.Failover, f.opening.begin.Modes)
 	if l.receipts != nil {
 		l.receipts.NoteDeferredBegin()
 	}
@@ -150,11 +174,11 @@ func (f *Frontend) beginAnswered(answers []byte) {
 func (f *Frontend) failDeferredTransaction(e *pgerr.Error) {
 	f.endOpening(f.session.Told)
 	f.loss = &loss{Client: &f.Client, outcome: replay.RolledBack, isRecorded: true} // no server was lost, so there is nothing to record
-	f.failTransaction(e)
+	f.failTransaction(e.InTransaction())
 }
 
-// allowsBare reports false for a request that the relay would refuse.
-func allowsBare(r *shared.Route, bare request.Bare, length int) bool {
+// relayAllows reports false for a request that the relay would refuse.
+func relayAllows(r *shared.Route, isExtended bool, length int) bool {
 	isTooLong := r.MaxPacket > 0 && length > r.MaxPacket
-	return !isTooLong && (bare.IsExtended || !r.NoSimple)
+	return !isTooLong && (isExtended || !r.NoSimple)
 }

@@ -26,6 +26,8 @@ func (f *Frontend) cancelQuery(m *cancelkey.CancelQuery) {
 			f.lane.Send(f.Root, &lane.CancelLease{Backend: f.lease.Backend, Cancel: &backend.Cancel{Holder: f, Done: m.Done}})
 			return // the backend calls Done
 		}
+	case f.waitsWithLoneSync():
+		f.Stats.IdleCancels++
 	case f.phase == phase.Waiting: // the request is still in the pool's queue
 		f.TraceWait(f.requested, nil, pgerr.Canceled())
 		f.Stats.QueueCancels++

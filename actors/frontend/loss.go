@@ -193,7 +193,7 @@ func (f *Frontend) repeatableHistory(facts replay.Loss, unanswered replay.Reques
 	l := f.lease
 	switch {
 	case l.Backend.BeginIsUnanswered(): // sent by itself, the BEGIN might have met the loss, and would have been sent again
-		return l.Journal.HistoryOfDeferredBegin(unanswered)
+		return l.Journal.HistoryOfDeferredBegin(l.Backend.PrecedingBegin().Modes, unanswered)
 	case facts.Status == wire.TxOpen && f.Route.Failover.Transactions:
 		return l.Journal.History(unanswered, f.replayClient())
 	}

@@ -1,8 +1,11 @@
 package frontend
 
 import (
+	"bytes"
+
 	"fencepost/actors/frontend/client"
 	"fencepost/actors/frontend/phase"
+	"fencepost/actors/frontend/relay"
 	"fencepost/actors/lane"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/request"
@@ -57,6 +60,9 @@ func (f *Frontend) refuse(e *pgerr.Error) {
 	if f.Deps.Settings.Load().LikePgBouncer {
 		e = e.LikePgBouncer()
 	}
+	if f.opening == nil && f.isAtOrdinaryWork() && bytes.HasPrefix(f.Conn.Stashed(), loneSync) {
+		e = e.ForLoneSync()
+	}
 	endsSession := e.Disposition() == pgerr.End || f.startup != nil
 	switch {
 	case endsSession:
@@ -68,6 +74,12 @@ func (f *Frontend) refuse(e *pgerr.Error) {
 	default:
 		f.beginSkipping(e)
 	}
+}
+
+// waitsWithLoneSync reports whether the client waits for a server with nothing but a Sync, which a cancel does not affect.
+func (f *Frontend) waitsWithLoneSync() bool {
+	waits := f.phase == phase.Waiting || f.ownQuery.isFor(relay.BeforeRequest)
+	return waits && bytes.Equal(f.Conn.Stashed(), loneSync)
 }
 
 func (f *Frontend) beginSkipping(e *pgerr.Error) {

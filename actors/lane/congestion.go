@@ -18,6 +18,10 @@ type Client interface {
 	Kind() quick.Kind
 	// WaitsWithBareBegin reports whether the checkout is for a BEGIN that can be answered without a server.
 	WaitsWithBareBegin() bool
+	// WaitsWithEmptyRequest reports whether the checkout may be answered with Echoed.
+	WaitsWithEmptyRequest() bool
+	// Transaction describes what the holder of a backend does now.
+	Transaction() Transaction
 }
 
 // quickPool is what the lanes of all loops share for quick_pool_size, for one pool and one host.
@@ -90,19 +94,8 @@ func (hp *hostPool) joinCongestion(c *congestion) {
 	hp.overtaking = o
 	hp.machine.Order = o
 	hp.lane.stats.Congested++
-	hp.entries(o.noteHolder)
+	hp.entries(o.followHolder)
 	hp.postponeBegins()
-}
-
-// noteHolder notes a transaction that began before the congestion, so that more of its kind are not tried. A pinned client has none.
-func (o *overtaking) noteHolder(e *entry) {
-	if e.lease.to == nil || e.b.Pins() != 0 {
-		return
-	}
-	if holder, isClient := e.b.Holder().(Client); isClient {
-		since := e.slot.Since()
-		o.begin(e, &quick.Run{Kind: holder.Kind(), Enqueued: since, Started: since, IsTrial: e.slot.IsExtra()})
-	}
 }
 
 // postponeBegins sends back the clients that wait with nothing but a BEGIN. They would all look alike, and one of them that then waits for

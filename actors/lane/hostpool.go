@@ -41,7 +41,8 @@ type hostPool struct {
 	running  bool
 
 	overtaking   *overtaking // nil unless the pool is congested
-	extraPermits int         // see extras.go
+	pings        pings
+	extraPermits int // see extras.go
 
 	checkWasLate time.Time // when a checkout last stopped waiting for server_check_query
 	diversions   diversions

@@ -188,6 +188,8 @@ func (l *Lane) retireIfUnused() {
 // failed in the middle of anything: only what record has noted for this moment is to be relied on.
 func (l *Lane) stop() {
 	l.stopped = true
+	l.endLifetime()
+	l.loop.StopTimer(&l.pingTimer)
 	l.loop.StopTimer(&l.readsTimer)
 	l.loop.StopTimer(&l.yieldTimer)
 	l.loop.StopTimer(&l.timer)

@@ -66,6 +66,9 @@ func (l *Lane) checkout(co *Checkout) {
 		return
 	}
 	hp.run(hp.machine.Checkout(l.now(), &co.Waiter))
+	if co.Queued() && !co.HasStatement {
+		co.at.notePing(co)
+	}
 	if hp.overtaking != nil {
 		hp.overtaking.consider(co)
 	}
@@ -137,6 +140,9 @@ func (l *Lane) requeue(co *Checkout) {
 		return
 	}
 	hp.step(pool.Rejoin{Waiter: &co.Waiter})
+	if co.Queued() && !co.HasStatement {
+		co.at.notePing(co)
+	}
 }
 
 // abandon forgets a checkout. Without an answer: its frontend does not wait for one.

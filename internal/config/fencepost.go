@@ -128,7 +128,7 @@ type Fencepost struct {
 	// server most of the parsing, and also the planning if there are no parameters. The statement is parsed again every second
 	// and after DDL. See docs/fewer-trips.md.
 	PrepareUnnamed bool `key:"prepare_unnamed" default:"false" reload:"yes"`
-	// In transaction mode, acknowledge a plain BEGIN at once, and send it to the server with the transaction's first statement.
+	// In transaction mode, acknowledge a BEGIN at once, and send it to the server with the transaction's first statement.
 	// This saves a round trip and occupies the server connection for less time. now() then returns the time of that first
 	// statement.
 	DeferBegin bool `key:"defer_begin" default:"false" reload:"yes"`

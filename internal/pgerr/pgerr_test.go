@@ -332,3 +332,12 @@ func TestDispositionString(t *testing.T) {
 		t.Error(Continue, End)
 	}
 }
+
+func TestNoHintAllowsARetryInAnAbortedTransaction(t *testing.T) {
+	for _, r := range table() {
+		mayEndAWait := r.severity == SeverityError
+		if hint := r.err.InTransaction().Hint; mayEndAWait && strings.Contains(hint, "safe to retry") {
+			t.Errorf("%s: %s", r.constructor, hint)
+		}
+	}
+}

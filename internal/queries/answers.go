@@ -53,7 +53,11 @@ func (l *Follower) Answered(answers conversation.Answers, now time.Duration, ser
 	if cap(t.answered) > 1024 {
 		t.answered = nil
 	}
-	if l.idles = !server.Idle; server.AtRest {
+	l.idles = !server.Idle
+	if server.Idle {
+		l.transaction.rest()
+	}
+	if server.AtRest {
 		l.rest()
 	}
 }
@@ -90,6 +94,9 @@ func (l *Follower) answer(a *conversation.Answer) {
 			l.noteFailure(first.shape, a)
 		}
 	case wire.MsgReadyForQuery:
+		if status := a.Body(); len(status) > 0 && status[0] == wire.TxIdle {
+			l.transaction.isOpen = false
+		}
 		for l.head++; l.head < len(l.open) && l.open[l.head-1].kind < queryEnd; {
 			l.head++
 		}
@@ -179,6 +186,7 @@ func (l *Follower) note(s *shape, calls, errors uint32) {
 		return
 	}
 	l.last = s
+	l.transaction.note(s, calls > 0)
 	if calls > 0 {
 		s.failuresInARow = 0
 	}

@@ -21,15 +21,16 @@ type Follower struct {
 	poolKey uint64
 	seeded  *Table // whose poolKey that is
 
-	open    []step // from head on: sent and not answered
-	head    int
-	last    *shape           // that was answered
-	mark    time.Duration    // up to which time is booked
-	waited  time.Duration    // for the server connection, and not booked yet
-	subject uint64           // see Subject; 0 until something is booked for it
-	idles   bool             // with nothing open, time counts as idle in a transaction
-	deaf    bool             // the server skips to the next Sync, or too much is open
-	broken  *BrokenStatement // see TakeBroken
+	open   []step // from head on: sent and not answered
+	head   int
+	last   *shape           // that was answered
+	mark   time.Duration    // up to which time is booked
+	waited time.Duration    // for the server connection, and not booked yet
+	idles  bool             // with nothing open, time counts as idle in a transaction
+	deaf   bool             // the server skips to the next Sync, or too much is open
+	broken *BrokenStatement // see TakeBroken
+
+	transaction transaction // as far as the server has answered
 
 	requests
 }
@@ -67,7 +68,7 @@ func (l *Follower) SetPool(p Pool) {
 // Begin starts a lease for which its holder has waited so long.
 func (l *Follower) Begin(now, waited time.Duration) {
 	l.Began, l.mark, l.waited = now, now, waited
-	l.subject = 0
+	l.transaction = transaction{}
 }
 
 // BeginSending is told before each series of calls of Sent and SentWhole.
@@ -167,9 +168,6 @@ func (l *Follower) book(s *shape, c Counts) {
 	}
 	if !s.framing {
 		c.Waited += l.takeWait()
-		if l.subject == 0 {
-			l.subject = s.id
-		}
 	}
 	s.book(l.Application, &c)
 }

@@ -4,7 +4,6 @@ import (
 	"hash/maphash"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
@@ -45,10 +44,9 @@ func TestWaitersAndHoldersHaveTheSameSubject(t *testing.T) {
 		for m := range wire.Messages(c.sent) {
 			holder.Sent(&wire.Fragment{Type: m.Type, First: true, Last: true, Len: len(m.Body), Body: m.Body}, nil)
 		}
-		running := holder.Subject()
-		holder.End(time.Second)
-		if waiting := PendingSubject(c.sent, nil); waiting != c.want || running != c.want || holder.Subject() != c.want {
-			t.Errorf("%s: %d while it waits, %d while it runs, %d afterwards; want %d", name, waiting, running, holder.Subject(), c.want)
+		running, _ := holder.Subject()
+		if waiting := PendingSubject(c.sent, nil); waiting != c.want || running != c.want {
+			t.Errorf("%s: %d while it waits, %d while it runs; want %d", name, waiting, running, c.want)
 		}
 	}
 }

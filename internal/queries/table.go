@@ -55,12 +55,13 @@ func (c *Counts) add(o *Counts) {
 
 // shape is one shape in one pool. Leases may point to one that its table has dropped: it comes back when they book something.
 type shape struct {
-	pool    Pool
-	key     uint64 // of the pool and id
-	id      uint64 // 0 for Other
-	text    string
-	framing bool // it begins or ends a transaction, or sets something: hardly the reason why a batch is slow
-	listed  bool
+	pool       Pool
+	key        uint64 // of the pool and id
+	id         uint64 // 0 for Other
+	text       string
+	framing    bool // it begins or ends a transaction, or sets something: hardly the reason why a batch is slow
+	isBoundary bool // it begins or ends a transaction
+	listed     bool
 	// failuresInARow counts the errors since its last success.
 	failuresInARow int
 
@@ -146,10 +147,11 @@ func (t *Table) find(p Pool, poolKey uint64, r *reader) *shape {
 	s := cacheline.New(shape{pool: p, key: poolKey ^ id, id: id, text: again.ShapeText(r.cut, MaxText)})
 	verb, _, _ := strings.Cut(s.text, " ")
 	s.framing = slices.Contains(framingVerbs, verb)
+	s.isBoundary = isBoundary(s.text)
 	return t.list(s)
 }
 
-var framingVerbs = []string{"begin", "start", "commit", "end", "rollback", "savepoint", "release", "set"}
+var framingVerbs = []string{"begin", "start", "commit", "end", "rollback", "abort", "savepoint", "release", "set"}
 
 // findAgain is find for a text that is likely to have come before, byte for byte.
 func (t *Table) findAgain(p Pool, poolKey uint64, text []byte) *shape {

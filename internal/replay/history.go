@@ -63,11 +63,11 @@ func beginsReadCommitted(r *request.Request) bool {
 
 // HistoryOfDeferredBegin is History for the first request after a BEGIN that was answered without a server. It does not depend on the
 // Policy, because the client has seen nothing of the transaction.
-func (j *Journal) HistoryOfDeferredBegin(unanswered Request) *History {
+func (j *Journal) HistoryOfDeferredBegin(modes sqltext.Modes, unanswered Request) *History {
 	if j.cancelled {
 		return nil
 	}
-	history := &History{Requests: [][]byte{beginRequest}, Digest: j.Digest()}
+	history := &History{Requests: [][]byte{beginRequests[modes]}, Digest: j.Digest()}
 	switch unanswered.Kind {
 	case Select:
 		history.Reads = [][]byte{unanswered.Text}

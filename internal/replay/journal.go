@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"fencepost/internal/conversation"
+	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
 
@@ -82,17 +83,22 @@ func (j *Journal) Begin(p *Policy, inTransaction, sessionChanged bool) {
 const maxShortTransaction = 512
 
 // BeginDeferred starts a transaction whose BEGIN was answered without a server.
-func (j *Journal) BeginDeferred(p *Policy) {
+func (j *Journal) BeginDeferred(p *Policy, modes sqltext.Modes) {
 	j.Begin(p, false, false)
 	if j.hasHistory {
-		j.Sent(beginRequest)
+		j.Sent(beginRequests[modes])
 		j.Answered(beginAnswer)
 	}
 }
 
 var (
-	beginRequest = wire.AppendQuery(nil, "BEGIN")
-	beginAnswer  = conversation.Split(nil, wire.AppendReadyForQuery(wire.AppendCommandComplete(nil, "BEGIN"), wire.TxOpen))
+	beginRequests = func() (all [sqltext.AllModes][]byte) {
+		for modes := range sqltext.AllModes {
+			all[modes] = wire.AppendQuery(nil, modes.BeginSQL())
+		}
+		return all
+	}()
+	beginAnswer = conversation.Split(nil, wire.AppendReadyForQuery(wire.AppendCommandComplete(nil, "BEGIN"), wire.TxOpen))
 )
 
 // Sent adds bytes of the client. At the limit the history goes first, then the request.

@@ -108,11 +108,13 @@ func RunsUnnamed(p, parseBody []byte) (length int, described bool) {
 	return bound + length, described
 }
 
-// Bare is a request that has a BEGIN, COMMIT or ROLLBACK without any options, and nothing else. Every server answers it in the same way.
+// Bare is a request that has a BEGIN, or a COMMIT or ROLLBACK without a chain, and nothing else. Every primary answers it in the same way.
 type Bare struct {
 	// Kind is sqltext.Begin, Commit or Rollback, and Tag is the command tag of the answer.
 	Kind sqltext.Kind
 	Tag  string
+	// Modes are those of a BEGIN.
+	Modes sqltext.Modes
 	// IsExtended says that the request uses the extended protocol and the unnamed portal. Otherwise it is a Query.
 	IsExtended bool
 	// ParsedText is the text of the request's Parse of the unnamed statement, or nil if it has no Parse.
@@ -133,8 +135,8 @@ func (r *Reader) ReadBare(p []byte, prepared Prepared) (Bare, bool) {
 		if _, wellFormed := wire.QueryText(m.Body); !wellFormed {
 			return Bare{}, false
 		}
-		kind, tag := sqltext.Bare(m.Body)
-		return Bare{Kind: kind, Tag: tag}, kind != sqltext.Opaque
+		kind, tag, modes := sqltext.Bare(m.Body)
+		return Bare{Kind: kind, Tag: tag, Modes: modes}, kind != sqltext.Opaque
 	case m.IsUnnamedParse():
 		name, described, ok := runsOnce(rest)
 		if !ok || len(name) > 0 {
@@ -169,10 +171,16 @@ func runsOnce(p []byte) (statement []byte, described, ok bool) {
 
 // bareStatement reads the text of a Parse, which must declare no parameters.
 func bareStatement(text []byte, described bool) (Bare, bool) {
-	const noTypes = "\x00\x00"
-	if _, types, _ := cutString(text); string(types) != noTypes {
+	if !declaresNoParameters(text) {
 		return Bare{}, false
 	}
-	kind, tag := sqltext.Bare(text)
-	return Bare{Kind: kind, Tag: tag, IsExtended: true, IsDescribed: described}, kind != sqltext.Opaque
+	kind, tag, modes := sqltext.Bare(text)
+	return Bare{Kind: kind, Tag: tag, Modes: modes, IsExtended: true, IsDescribed: described}, kind != sqltext.Opaque
+}
+
+// declaresNoParameters takes the text of a Parse. It reports false for a malformed one.
+func declaresNoParameters(text []byte) bool {
+	const noTypes = "\x00\x00"
+	_, types, _ := cutString(text)
+	return string(types) == noTypes
 }

@@ -2,14 +2,14 @@ package sqltext
 
 import "bytes"
 
-// maxBare bounds a text that Bare reads: room for a framework's comment.
+// maxBare bounds a text that Bare or IsEmpty reads: room for a framework's comment.
 const maxBare = 1024
 
 // Bare returns the kind and the command tag of a text that every server takes as one BEGIN, COMMIT or ROLLBACK, in any of their spellings,
-// without modes or a chain. For any other text the kind is Opaque.
-func Bare(text []byte) (kind Kind, tag string) {
+// without a chain. For any other text the kind is Opaque.
+func Bare(text []byte) (kind Kind, tag string, modes Modes) {
 	if len(text) > maxBare || selects(text) {
-		return Opaque, ""
+		return Opaque, "", 0
 	}
 	l := Lex(text)
 	switch head := l.Next(); {
@@ -22,18 +22,43 @@ func Bare(text []byte) (kind Kind, tag string) {
 	case l.Is(head, "start") && l.Is(l.Peek(), "transaction"):
 		kind, tag = Begin, "START TRANSACTION"
 	default:
-		return Opaque, ""
+		return Opaque, "", 0
 	}
 	t := l.Next()
 	if l.Is(t, "work", "transaction") {
 		t = l.Next()
 	}
+	if kind == Begin && !t.Ends() {
+		choices, end, ok := readModes(&l, t, l.Next)
+		if !ok {
+			return Opaque, "", 0
+		}
+		modes, t = choices.number(), end
+	}
 	if t.Sign == ';' {
 		t = l.Next()
 	}
-	// A server checks the encoding of comments, too, and a vertical tab is white space only from PostgreSQL 16 on.
-	if t.Class != End || l.Unsure || !ascii(l.text) || bytes.IndexByte(l.text, '\v') >= 0 {
-		return Opaque, ""
+	if t.Class != End || !l.readsAlikeEverywhere() {
+		return Opaque, "", 0
 	}
-	return kind, tag
+	return kind, tag, modes
+}
+
+// IsEmpty reports whether every server finds no statement in a text, and no error. It may have comments and semicolons.
+func IsEmpty(text []byte) bool {
+	if len(text) > maxBare || selects(text) {
+		return false
+	}
+	l := Lex(text)
+	t := l.Next()
+	for t.Sign == ';' {
+		t = l.Next()
+	}
+	return t.Class == End && l.readsAlikeEverywhere()
+}
+
+// readsAlikeEverywhere is for a text that was read to its end. A server checks the encoding of comments, too, and a vertical tab is white
+// space only from PostgreSQL 16 on.
+func (l *Lexer) readsAlikeEverywhere() bool {
+	return !l.Unsure && ascii(l.text) && bytes.IndexByte(l.text, '\v') < 0
 }

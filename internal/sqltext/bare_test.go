@@ -8,13 +8,21 @@ func TestBare(t *testing.T) {
 		"START TRANSACTION": {"start transaction;"},
 		"COMMIT":            {"COMMIT", "END WORK"},
 		"ROLLBACK":          {"ROLLBACK;", "abort transaction"},
-		"": {"", "START", "START WORK", "START TRANSACTION WORK", "BEGIN READ ONLY", "BEGIN ISOLATION LEVEL READ COMMITTED", "BEGIN; SELECT 1", "BEGIN;;",
+		"": {"", "START", "START WORK", "START TRANSACTION WORK", "BEGIN READ", "BEGIN READ ONLY,", "COMMIT READ ONLY", "BEGIN; SELECT 1", "BEGIN;;",
 			"BEGIN /* open", "BEGIN /* \xff */", "BEGIN\v", `"BEGIN"`, "BEGINS", "COMMIT AND CHAIN", "COMMIT PREPARED 'x'", "ROLLBACK TO a", "SELECT 1"},
 	} {
 		for _, text := range texts {
-			if kind, got := Bare([]byte(text)); got != tag || (kind == Opaque) != (tag == "") || tag != "" && kind != Read([]byte(text), nil).Kind {
+			if kind, got, _ := Bare([]byte(text)); got != tag || (kind == Opaque) != (tag == "") || tag != "" && kind != Read([]byte(text), nil).Kind {
 				t.Errorf("%q is of kind %d with the tag %q, want %q", text, kind, got, tag)
 			}
+		}
+	}
+}
+
+func TestModesAreReadAsTheyAreWritten(t *testing.T) {
+	for want := range AllModes {
+		if kind, _, got := Bare([]byte(want.BeginSQL())); kind != Begin || got != want {
+			t.Errorf("%q is read as %q, of kind %d", want.BeginSQL(), got.BeginSQL(), kind)
 		}
 	}
 }

@@ -21,7 +21,7 @@ type Beginning struct {
 }
 
 // ReadBegin reads a text, which a zero byte ends if it has one. ok: it is one BEGIN or START TRANSACTION that PostgreSQL's grammar takes, and
-// nothing else. Of two modes that contradict each other the last holds, as in the server. It allocates nothing.
+// nothing else. It allocates nothing.
 func ReadBegin(text []byte) (b Beginning, ok bool) {
 	l := Lex(text)
 	next := func() Token {
@@ -38,29 +38,12 @@ func ReadBegin(text []byte) (b Beginning, ok bool) {
 	case !l.Is(head, "begin"):
 		return Beginning{}, false
 	}
-	for first := true; !t.Ends(); first, t = false, next() {
-		if t.Sign == ',' && !first {
-			t = next()
-		}
-		switch {
-		case l.Is(t, "read"):
-			t = next()
-			b.ReadOnly, ok = l.Is(t, "only"), l.Is(t, "only", "write")
-		case l.Is(t, "isolation") && l.Is(next(), "level"):
-			if t = next(); l.Is(t, "serializable") {
-				b.Isolation, ok = Serializable, true
-			} else if l.Is(t, "repeatable") {
-				b.Isolation, ok = RepeatableRead, l.Is(next(), "read")
-			} else {
-				b.Isolation, ok = ReadCommitted, l.Is(t, "read") && l.Is(next(), "committed", "uncommitted")
-			}
-		default:
-			ok = l.Is(t, "deferrable") || l.Is(t, "not") && l.Is(next(), "deferrable")
-		}
-		if !ok {
-			return Beginning{}, false
-		}
+	modes, t, ok := readModes(&l, t, next)
+	if !ok {
+		return Beginning{}, false
 	}
+	b.ReadOnly = modes.access == accessReadOnly
+	b.Isolation = levelIsolation[modes.level]
 	for t.Sign == ';' {
 		t = next()
 	}

@@ -47,7 +47,7 @@ var order = [][]string{
 	{"actors/shard"},
 	{"actors/barrier/catchup", "actors/barrier/visible"},
 	{"actors/barrier", "actors/lane/permits", "actors/lane/pool", "actors/lane/grant", "actors/lane/quick"},
-	{"actors/lane/placement", "actors/lane/conflicts"},
+	{"actors/lane/placement", "actors/lane/conflicts", "actors/lane/echo"},
 	{"actors/lane"},
 	{"actors/channels/registry"},
 	{"actors/catalogs", "actors/channels", "actors/frontend/phase", "actors/frontend/recovery"},

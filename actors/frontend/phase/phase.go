@@ -50,7 +50,7 @@ var next = [Ended][Ended]bool{
 	Waiting: {
 		Active:   true, // granted
 		Asking:   true, // granted, and the connection is prepared first
-		Idle:     true, // granted, and another login has had the same settings judged meanwhile; or its BEGIN is postponed
+		Idle:     true, // granted, and another login has had the same settings judged meanwhile; or its BEGIN or ping needs no connection
 		Skipping: true, // refused or cancelled
 		Doomed:   true, // refused, for a block that was to be repeated
 	},

@@ -45,8 +45,20 @@ type Run struct {
 	Enqueued, Started mono.Time
 	// Overtook says that it was served as a quick client. IsTrial says that nothing was known of its kind then.
 	Overtook, IsTrial bool
+	// IsUnqueued says that its request was not seen in the queue. It may only prepare its statement, so it proves nothing by being quick.
+	IsUnqueued bool
+	// Shown is the Kind.Statement that the holder has shown since, or 0. A transaction can get its connection before its first statement.
+	Shown uint64
+	// Number is for the caller.
+	Number uint32
 
 	wasGivenUp bool
+}
+
+// mayBe reports whether a waiter may be about to do what the run does.
+func (r *Run) mayBe(waiting Kind) bool {
+	mayHaveSameStatement := waiting.Statement == 0 || waiting.Statement == r.Kind.Statement || waiting.Statement == r.Shown
+	return waiting.Application == r.Kind.Application && mayHaveSameStatement
 }
 
 // Congestion lasts as long as its pool is congested, because older proof would admit statements that a lock now blocks. The zero value
@@ -63,9 +75,12 @@ type Congestion struct {
 
 // Judge returns the present standing of a kind.
 func (c *Congestion) Judge(now mono.Time, kind Kind) Standing {
+	if kind.IsPing {
+		return Quick
+	}
 	isProven := c.proofs.has(kind)
 	for _, run := range c.runs {
-		if run.Kind.mayBe(kind) && (!isProven || now.Sub(run.Started) >= Slow) {
+		if run.mayBe(kind) && (!isProven || now.Sub(run.Started) >= Slow) {
 			return Ordinary
 		}
 	}
@@ -89,7 +104,7 @@ func (c *Congestion) End(now mono.Time, run *Run, isComplete bool) (lentUntil mo
 	c.Forget(run)
 	held := now.Sub(run.Started)
 	if held < Slow {
-		if isComplete && !run.wasGivenUp {
+		if isComplete && !run.wasGivenUp && !run.IsUnqueued {
 			c.proofs.noteQuick(run.Kind)
 		}
 		return 0

@@ -8,12 +8,12 @@ type Kind struct {
 	Statement uint64
 	// OnlyPrepares is set for a request that runs nothing. That a statement is prepared quickly must not prove that it runs quickly.
 	OnlyPrepares bool
+	// IsPing is set for a whole transaction that is empty or SELECT 1. No lock can block that, so it needs no proof. Statement is 0 then.
+	IsPing bool
 }
 
-// mayBe reports whether a waiter may be about to do what a running transaction of kind k does.
-func (k Kind) mayBe(waiting Kind) bool {
-	return k.Application == waiting.Application && (k.Statement == waiting.Statement || waiting.Statement == 0)
-}
+// NoStatement is the Statement of a transaction that will never have one, such as a SET in autocommit mode.
+const NoStatement = 1
 
 // keptKinds is how many of the latest proven kinds are remembered at least. There are never more than twice as many.
 const keptKinds = 1024

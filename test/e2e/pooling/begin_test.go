@@ -154,3 +154,42 @@ func TestDeferredBeginLosesItsServer(t *testing.T) {
 	Must(t, c.Hold(Conversation{InsertTurn, RollbackTurn}))
 	Same(t, "rows", l.Value("SELECT count(*)::text FROM w"), "0")
 }
+
+func TestDeferredBeginKeepsItsModesAfterALoss(t *testing.T) {
+	t.Parallel()
+	l, s := SnaredLab(t, "18")
+	l.Set(DeferBegin)
+	for _, database := range []string{"transaction", "repeats"} {
+		c := MustLogin(t, l.Mode(database))
+		s.Set("TABLE t")
+		c.Does(t, "START TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY", "TABLE t")
+		Same(t, "snares left", len(s.Set()), 0)
+		c.Says(t, "T D[repeatable read] C[SHOW] T D[on] C[SHOW] Z[T]", Query("SHOW transaction_isolation; SHOW transaction_read_only"))
+
+		s.Set("plain") // No other connection has the snapshot that the client has now seen.
+		c.Says(t, "E[57P01] Z[E]", Query("TABLE plain"))
+	}
+}
+
+func TestHintsAfterADeferredBegin(t *testing.T) {
+	t.Parallel()
+	l := NewLab(t, "18", "default_pool_size = 1", DeferBegin)
+	c, holder := MustLogin(t, l.Transaction()), occupy(t, l.Transaction())
+	isRefused := func(code string) {
+		t.Helper()
+		c.Does(t, "BEGIN")
+		e, err := Refused(c, "SELECT 2")
+		Must(t, err)
+		Mentions(t, "the error", string(e), code, "Send ROLLBACK or reconnect")
+		Same(t, code+" calls a retry safe", strings.Contains(string(e), "safe to retry"), false)
+	}
+	l.Set(`query_wait_timeout = "50ms"`)
+	isRefused("53300")
+	c.Does(t, "ROLLBACK")
+	holder.Does(t, "ROLLBACK")
+	l.Command("PAUSE")
+	isRefused("57P03")
+	c.Does(t, "ROLLBACK")
+	l.Set("like_pgbouncer = true")
+	isRefused("08P01")
+}

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/jackc/pgx/v5/pgproto3"
+
 	"fencepost/soak/rig/product"
 	. "fencepost/test/e2e"
 )
@@ -150,4 +152,75 @@ func TestQuickTransactionsThroughAFailover(t *testing.T) {
 	for _, c := range g.waiters {
 		Must(t, c.Expect("C[UPDATE 1] Z[T] T D[f] C[SELECT 1] Z[T] C[COMMIT] Z[I]"))
 	}
+}
+
+// If the pool took the blocked transaction for the one before it, the next of its kind would be tried, and would keep all others out.
+func TestHoldersLaterTransactionIsKnown(t *testing.T) {
+	t.Parallel()
+	const earlier = "SELECT count(*) FROM calm"
+	blocked := Query(lockedUpdate)
+	open := Script(Query("BEGIN; " + earlier))
+	for name, c := range map[string]struct{ before, then []pgproto3.FrontendMessage }{
+		"kept for lastval": {Script(Query("SELECT nextval('s')")), Script(Query("BEGIN"), blocked)},
+		"pinned":           {Script(Query("CREATE TEMP TABLE mine ()")), Script(blocked)},
+		"long statement":   {Script(Parse("", earlier+strings.Repeat(" ", 9<<20)), Sync), Script(blocked)},
+		"pipeline":         {open, Script(Query("COMMIT"), Query(earlier), blocked)},
+		"chain":            {open, Script(Query("COMMIT AND CHAIN"), blocked)},
+		"one Query":        {open, Script(Query("COMMIT; BEGIN; " + lockedUpdate))},
+	} {
+		for _, isCongested := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, ", congested before: ", isCongested), func(t *testing.T) {
+				t.Parallel()
+				l := NewLab(t, "18", "default_pool_size = 1", "quick_pool_size = 2", `lastval_wait = "10s"`, patientQueue)
+				l.SQL("CREATE TABLE hot AS SELECT 0 AS n", "CREATE TABLE calm AS SELECT 7 AS n", "CREATE SEQUENCE s", "GRANT ALL ON hot, calm, s TO PUBLIC")
+				MustLogin(t, l.Direct()).Does(t, "BEGIN", lockedUpdate)
+				holder, waiter, fast := MustLogin(t, l.Transaction()), MustLogin(t, l.Transaction()), MustLogin(t, l.Transaction())
+				_, err := holder.Exchange(1, c.before...)
+				Must(t, err)
+				if isCongested {
+					fast.Asks(t, otherRead, "7")
+				}
+				Must(t, holder.Send(c.then...))
+				l.Eventually(1, "wait_event_type = 'Lock'")
+				Must(t, waiter.Send(blocked))
+				l.Waiting(1)
+				fast.Asks(t, otherRead+" LIMIT 1", "7")
+				fast.Asks(t, earlier, "1")
+				Same(t, "blocked connections", l.Backends("wait_event_type = 'Lock'"), 1)
+			})
+		}
+	}
+}
+
+func TestBeginWithModesOvertakes(t *testing.T) {
+	t.Parallel()
+	g := newCongested(t, Front{})
+	g.turnOn(t, lockedUpdate)
+	const modes = "SELECT current_setting('transaction_isolation'), current_setting('transaction_read_only'), current_setting('transaction_deferrable')"
+	c := comparedClient{MustLogin(t, g.Direct()), MustLogin(t, g.Transaction())}
+	for _, begin := range []string{
+		"BEGIN READ WRITE",
+		"BEGIN ISOLATION LEVEL SERIALIZABLE READ WRITE",
+		"begin isolation level read uncommitted not deferrable",
+		"BEGIN TRANSACTION ISOLATION LEVEL READ COMMITTED;",
+		"START TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY, DEFERRABLE",
+	} {
+		for _, request := range [][]pgproto3.FrontendMessage{Script(Query(begin)), Script(Run(begin), Sync)} {
+			c.sends(t, request, Script(Query(modes)), Script(Query("COMMIT")))
+		}
+	}
+}
+
+// Pools send these when they open a connection, or take one back.
+func TestRequestsWithoutAStatementOvertake(t *testing.T) {
+	t.Parallel()
+	g := newCongested(t, Front{})
+	g.turnOn(t, lockedUpdate)
+	c := comparedClient{MustLogin(t, g.Direct()), MustLogin(t, g.Transaction(), "options", "-c work_mem=77")}
+	c.sends(t,
+		Script(Query("SET default_transaction_isolation TO DEFAULT")),
+		Script(Run("SET extra_float_digits = 3"), Sync),
+		Script(Query("ROLLBACK")),
+		Script(Parse("b", "BEGIN"), Sync),
+	)
 }

@@ -1,0 +1,164 @@
+package pooling
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	. "fencepost/test/e2e"
+)
+
+const patientQueue = `query_wait_timeout = "1h"`
+
+// occupy takes the only connection of a pool.
+func occupy(t *testing.T, at Place) *Raw {
+	t.Helper()
+	holder := MustLogin(t, at)
+	holder.Does(t, "BEGIN", "SELECT 2")
+	return holder
+}
+
+// comparedClient has each request answered by the server and through Fencepost.
+type comparedClient struct{ direct, through *Raw }
+
+func (c comparedClient) sends(t *testing.T, requests ...[]pgproto3.FrontendMessage) {
+	t.Helper()
+	for _, request := range requests {
+		want, err := c.direct.Exchange(1, request...)
+		Must(t, err)
+		c.through.Says(t, want, request...)
+	}
+}
+
+func TestPingsPassAFullPool(t *testing.T) {
+	t.Parallel()
+	for _, version := range Versions(t, "12", "18") {
+		l := NewLab(t, version, "default_pool_size = 1", "event_loops = 2", patientQueue, DeferBegin)
+		for _, first := range []string{";", "BEGIN"} {
+			c := comparedClient{MustLogin(t, l.Direct()), MustLogin(t, l.Transaction())}
+			c.sends(t, Script(Parse("early", ""), Parse("closed", "SELECT 3"), Parse("", "SELECT 4"), Sync))
+			holder := occupy(t, l.Transaction())
+			c.sends(t,
+				Script(Query(first)),
+				Script(Query("")),
+				Script(Query("-- ping")),
+				Script(Query("/* a */ ; ;")),
+				Script(Sync),
+				Script(CloseStatement("closed"), ClosePortal("none"), Sync),
+				Script(Parse("", ""), Bind("", ""), DescribePortal(""), Execute("", 1), Sync),
+				Script(RunNamed(""), Sync),
+				Script(Parse("S_1", ""), RunNamed("S_1"), Sync),
+				Script(RunNamed("S_1"), Sync),
+				Script(RunNamed("early"), Sync),
+			)
+			for _, each := range []*Raw{c.direct, c.through} { // as asyncpg does it
+				Must(t, each.Send(Parse("a", ";"), DescribeStatement("a"), Flush))
+				Must(t, each.Expect("1 t n"))
+			}
+			c.sends(t, Script(RunNamed("a"), Sync), Script(Query(";")))
+
+			// The statements and the portal are now as the server would have left them.
+			holder.Does(t, "ROLLBACK")
+			c.sends(t, Script(Execute("", 0), Sync), Script(RunNamed(""), Sync), Script(Query("ROLLBACK")))
+			for _, name := range []string{"S_1", "a", "closed"} {
+				c.sends(t, Script(RunNamed(name), Sync))
+			}
+		}
+	}
+}
+
+func TestOnlyThePingPasses(t *testing.T) {
+	t.Parallel()
+	l := NewLab(t, "18", "default_pool_size = 1", patientQueue)
+	for _, at := range []Place{l.Transaction(), l.Session()} {
+		for want, next := range map[string][]pgproto3.FrontendMessage{
+			"T D[5] C[SELECT 1] Z[I]":         Script(Query("; SELECT 5")),
+			"E[42601] Z[I]":                   Script(Query("/* open")),
+			"E[26000] Z[I]":                   Script(RunNamed("none"), Sync),
+			"1 E[42P05] Z[I]":                 Script(Parse("a", ""), Parse("a", ""), Sync),
+			"1 2 I 1 2 D[5] C[SELECT 1] Z[I]": Script(Parse("", ""), RunNamed(""), Parse("", "SELECT 5"), RunNamed(""), Sync),
+		} {
+			c := MustLogin(t, at)
+			holder := occupy(t, at)
+			Must(t, c.Send(Script(Query(";"), Sync, next)...))
+			Must(t, c.Expect("I Z[I] Z[I]"))
+			l.Waiting(1)
+			holder.Terminate()
+			Must(t, c.Expect(want))
+			c.Terminate()
+		}
+	}
+	l.Eventually(0, "application_name = 'fencepost pings'")
+}
+
+// Each trouble begins while the pool is full, and right after a ping has passed it.
+func TestPingsNeedAServer(t *testing.T) {
+	t.Parallel()
+	for _, role := range []string{"any", "auto"} {
+		t.Run(role, func(t *testing.T) {
+			t.Parallel()
+			g := StartGroup(t, Front{Lines: []string{"default_pool_size = 1", patientQueue}})
+			g.Settings.Shard = fmt.Sprintf("hosts = [{ addr = %q, role = %q }]", g.Node.Addr(), role)
+			g.Pooler = StartPooler(t, g.Settings)
+			c := MustLogin(t, g.Transaction())
+			occupy(t, g.Transaction())
+			failsAfter := func(trouble string, begin func()) {
+				g.Set(patientQueue)
+				c.Says(t, "I Z[I]", Query(";"))
+				g.Set(`query_wait_timeout = "300ms"`)
+				begin()
+				got, err := c.Exchange(1, Query(";"))
+				Must(t, err)
+				if !strings.HasPrefix(got, "E[") {
+					t.Errorf("%s: the ping got %s", trouble, got)
+				}
+			}
+			failsAfter("paused", func() {
+				Must(t, g.Console().Send(Query("PAUSE transaction")))
+				Await(t, "the pause begins", func() bool { return strings.Contains(fmt.Sprint(g.Rows("SHOW DATABASES")), "paused:1") })
+			})
+			g.Command("RESUME transaction")
+			failsAfter("frozen", func() { Must(t, g.Node.Freeze()) })
+			Must(t, g.Node.Thaw())
+			failsAfter("logins refused", func() {
+				g.SQL("ALTER ROLE "+AnyUser+" NOLOGIN", "SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE application_name = 'fencepost pings'")
+				g.Set(`query_wait_timeout = "1500ms"`) // There is time for another login.
+			})
+			g.SQL("ALTER ROLE " + AnyUser + " LOGIN CONNECTION LIMIT 1") // A server that is merely full is healthy.
+			failsAfter("down", func() { Must(t, g.Node.Kill()) })
+		})
+	}
+}
+
+func TestSelectOnePassesWhateverIsBlocked(t *testing.T) {
+	t.Parallel()
+	g := newCongested(t, Front{}, "SELECT 1")
+	g.turnOn(t, "SELECT 1")
+	c := MustLogin(t, g.Transaction())
+	c.Asks(t, "SELECT 1", "1")
+	c.Says(t, "1 2 D[1] C[SELECT 1] Z[I]", Parse("", "select 1"), Bind("", ""), Execute("", 0), Sync)
+	Same(t, "transactions that begin with it and still wait", len(g.Rows("SHOW WAITERS")), 2)
+}
+
+// A session never goes on after an error in answer to a lone Sync, because psycopg would miscount its transactions.
+func TestLoneSyncIsNotFailed(t *testing.T) {
+	t.Parallel()
+	l := NewLab(t, "18", patientQueue)
+	c := MustLogin(t, l.Transaction())
+	l.Command("PAUSE")
+	Must(t, c.Send(Sync))
+	l.Waiting(1)
+	Must(t, c.Cancel(l.Pooler.Addr))
+	l.Command("RESUME")
+	Must(t, c.Expect("Z[I]"))
+
+	l.Set(`query_wait_timeout = "50ms"`)
+	l.Command("PAUSE")
+	Must(t, c.Send(Sync))
+	m, err := c.Next()
+	Must(t, err)
+	Mentions(t, "the error", string(m.Body), "FATAL", "57P03", "stays committed")
+	Must(t, c.Expect("EOF"))
+}
