@@ -49,7 +49,7 @@ type machine struct {
 	askAt     time.Time
 	askedAt   time.Time
 	lateTold  bool
-	again     bool // ProbeNow came while a probe was under way
+	again     bool // ProbeNow came after the last probe was sent
 
 	borrowed *failure // why the connection has a pool's login; nil: it has the monitor's own
 }
@@ -113,7 +113,8 @@ func (m *machine) probeNow(now time.Time) []effect {
 	case resting:
 		m.dialAt = earlier(m.dialAt, m.dialedAt.Add(firstBackoff))
 	case idle:
-		m.askAt = earlier(m.askAt, m.askedAt.Add(probeGap))
+		m.again = true
+		m.askAt = earlier(m.askAt, m.due())
 	case asking:
 		m.again = true
 	}
@@ -132,11 +133,14 @@ func (m *machine) setMode(now time.Time, mode Mode) []effect {
 	return m.tick(now)
 }
 
-// due is when the mode calls for the next probe.
+// due is when the mode or a ProbeNow calls for the next probe.
 func (m *machine) due() time.Time {
 	at := m.askedAt.Add(m.mode.Interval)
 	if m.mode.Together {
-		return Gather(at, m.mode.Interval)
+		at = Gather(at, m.mode.Interval)
+	}
+	if m.again {
+		at = earlier(at, m.askedAt.Add(probeGap))
 	}
 	return at
 }
@@ -202,9 +206,6 @@ func (m *machine) senseless(now time.Time, f *failure) []effect {
 func (m *machine) goOn(now time.Time, effects []effect) []effect {
 	m.phase = idle
 	m.askAt = m.due()
-	if m.again {
-		m.askAt = earlier(m.askAt, m.askedAt.Add(probeGap))
-	}
 	if !m.askAt.After(now) { // only a probe that is asked after this answer can overrule it
 		m.askAt = now.Add(time.Nanosecond)
 	}

@@ -150,10 +150,12 @@ func (m *Machine) contend(proven []*host) {
 		return
 	}
 	both := !m.doubted(m.elected) && slices.ContainsFunc(rivals, func(h *host) bool { return !m.doubted(h) })
-	if !m.disputed(m.elected) {
-		m.probe(m.elected) // its next answer shows that the others are copies: see noteLosers
-	}
 	rivals = append([]*host{m.elected}, rivals...)
+	if !m.disputed(m.elected) {
+		for _, h := range rivals {
+			m.probe(h) // Their next answers show that the others are copies: see noteLosers.
+		}
+	}
 	if both && m.cfg.TwoWriters == Refuse {
 		m.unseat("another server is writable on its timeline, and on_two_writers = refuse")
 	}
