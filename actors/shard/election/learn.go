@@ -51,6 +51,9 @@ func (m *Machine) learn(e Learnt) {
 		m.reason("the state file or another process has %s", r.OwnFloor())
 	}
 	m.learnBars(before.Bars.Values(), e)
+	if !e.IsEarlier {
+		m.giveWayInDoubt(e.Record.Primary.Value.Copy)
+	}
 	if m.elected == nil && m.primary() != before.Primary.Value.Copy {
 		m.learnPrimary()
 	}
@@ -104,6 +107,21 @@ func (m *Machine) learnBars(before []known.Bar, e Learnt) {
 		if isElected && first.Copy != theirs.Copy {
 			m.unseat(bar.Why)
 			m.record.Primary.Set(m.now, theirs)
+		}
+	}
+}
+
+// giveWayInDoubt settles two processes that have elected different servers on one timeline. As a rule the first bar does that, but
+// a bar needs answers of both servers. Without this, a server that hangs could come back and bar the one that took writes meanwhile.
+func (m *Machine) giveWayInDoubt(theirs Copy) {
+	if m.elected == nil || !m.doubted(m.elected) {
+		return
+	}
+	for _, h := range m.notWithheld(m.proven(m.elected)) {
+		if copyOf(h.rec.Evidence()) == theirs && !sameServer(h, m.elected) {
+			m.unseat(fmt.Sprintf("it is in doubt, and another process has elected %s", h.Host))
+			m.seat(h)
+			return
 		}
 	}
 }
