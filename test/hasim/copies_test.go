@@ -264,6 +264,7 @@ func (o *oracle) elects(v *shard.View) {
 	delete(c.lost, v.Elected)
 	clear(c.beside)
 	answer.Answered = time.Now()
+	o.w.formerPrimary = c.primary
 	c.primary, c.forgotten = answer, nil
 	s.chosen[o.w] = time.Now()
 }

@@ -84,7 +84,7 @@ func (o *oracle) watchShard(next actor.ReceiverFunc) actor.ReceiverFunc {
 // obeys notes a FORGET. With oracle.mu held.
 func (o *oracle) obeys() {
 	o.cut = time.Now()
-	o.forgetting(o.last.Floor)
+	o.forgetting(o.floorAtForget())
 	clear(o.known)
 	if o.w.fleet == nil { // else a claim that was made since may have come before the order
 		clear(o.heard)
@@ -92,6 +92,17 @@ func (o *oracle) obeys() {
 	clear(o.shown)
 	o.forgets = true
 	o.w.mark(&o.w.obeyed, 0)
+}
+
+// floorAtForget includes the promotions that a process has seen while it waits for its fleet, which its view does not show yet.
+func (o *oracle) floorAtForget() uint32 {
+	floor := o.last.Floor
+	for _, answer := range o.shown {
+		if o.awaits && answer.SystemID == ourCluster && answer.Verdict.OutOfRecovery() {
+			floor = max(floor, answer.Timeline)
+		}
+	}
+	return floor
 }
 
 // noteLockedOut notes the time if the process has no connection left to a host that refuses new ones. With oracle.mu held.

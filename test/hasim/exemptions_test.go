@@ -59,7 +59,9 @@ var exemptions = []struct {
 			then = i.on.truthAt(i.thawed)
 		}
 		id := then.id
-		senseless := time.Since(i.thawed) >= i.plan.base.Election.FirstWait && (id.Trouble != nil || id.Garbage != "")
+		// A shard that was made after the standstill asks each host once, as at any start.
+		hasAsked := time.Since(i.thawed) >= i.plan.base.Election.FirstWait || i.shardReplaced.After(i.thawed)
+		senseless := hasAsked && (id.Trouble != nil || id.Garbage != "")
 		i.since = i.thawed
 		return senseless || !i.on.link.clean() || i.on.link.justBack() || !i.on.truthAt(i.thawed).up || i.refused()
 	}},

@@ -117,6 +117,12 @@ func TestPastHistoriesWithHandovers(t *testing.T) {
 		{seed: 99001518},                        // a twin took the primary's address, and passed for that server after a restart
 		{seed: 100001938},                       // a reload replaces the shard while a read waits for a standby that hangs
 		{seed: 101000409},                       // a slow standby has the positions of a promoted server that has no WAL sender
+		{seed: 102000384},                       // a write that runs again gets the same transaction ID
+		{seed: 102001517},                       // the old process lifts a bar, because its last primary follows the copy
+		{seed: 102001534},                       // FORGET reaches a member that has seen a promotion and waits for its fleet
+		{seed: 102001717},                       // the primary's address comes back from a copy, and the primary dies before the next routine probe
+		{seed: 102002664},                       // the two processes of an upgrade elect different servers, and one of those hangs
+		{seed: 102002737},                       // a reload replaces the shard right after a standstill
 	} {
 		past.resolves = resolvesByDefault(past.seed)
 		past.withHolds = past.resolves

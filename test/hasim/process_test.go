@@ -36,6 +36,7 @@ import (
 	"fencepost/internal/outcome"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/replay"
+	"fencepost/internal/role"
 	"fencepost/internal/wire"
 	"fencepost/test/kit/actortest"
 	"fencepost/test/kit/memconn"
@@ -102,6 +103,9 @@ type process struct {
 	restarted time.Time       // when its shard's actor began anew last
 	complete  time.Time       // since when its list of hosts is whole; zero: it is not
 	front     []*memconn.Conn // the clients' ends
+
+	shardReplaced time.Time
+	formerPrimary role.Observation // the one before the present one
 }
 
 // newProcess makes the process that is to be the member at a place.

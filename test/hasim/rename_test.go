@@ -61,6 +61,7 @@ func (w *process) replaceShard() {
 	}
 	w.mu.Lock()
 	w.shard = next
+	w.shardReplaced = time.Now()
 	w.mu.Unlock()
 	w.spawnShard(w.oracle.watchNewShard())
 	w.system.Root.Stop(oldPID)

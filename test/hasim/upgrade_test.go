@@ -144,7 +144,9 @@ func (w *process) isRejectedBySibling(c written) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	lost := q.oracle.copies.lost[c.on.addr]
-	hasLost := lost.Timeline == c.timeline && w.answerer(lost) == c.on && !w.nowFollows(q.oracle.copies.primary, c.on)
+	// Either process lifts the bar when its own last primary follows the copy.
+	isLifted := w.nowFollows(q.oracle.copies.primary, c.on) || w.nowFollows(w.formerPrimary, c.on)
+	hasLost := lost.Timeline == c.timeline && w.answerer(lost) == c.on && !isLifted
 	wasTold := c.sent.Sub(later(lost.Answered, w.meeting(q))) > contact
 	return hasLost && wasTold && !w.somebodySaidSo(c.on, lost.Answered)
 }

@@ -38,14 +38,17 @@ func (c *commitCounts) add(d commitCounts) {
 
 // inquired notes an inquiry for the transactions of a process that have this ID, and whose clients have no answer yet.
 func (w *world) inquired(by *process, xid uint64, i *inquiry) {
-	for _, t := range w.byXID[xid] {
+	for n, t := range w.byXID[xid] {
 		_, isOver := w.answers[t.text]
 		if w.left[t.text] != nil { // Fencepost may still resolve the write of a client that has left, and run it again.
 			isOver = len(w.wrote[t.text]) > 1
 		}
 		// An old primary may get to an inquiry after its pause, when Fencepost has long closed that connection and asked the new one.
 		isOvertaken := t.inquiry != nil && i.sent.Before(t.inquiry.sent)
-		if t.from == by && !isOver && !isOvertaken {
+		// A write that runs again on a promoted server may get the same ID. Later inquiries are about that second run.
+		ranAgain := slices.ContainsFunc(w.byXID[xid][n+1:], func(next *transaction) bool { return next.text == t.text })
+		isSettled := isOver || ranAgain
+		if t.from == by && !isSettled && !isOvertaken {
 			t.inquiry = i
 		}
 	}
