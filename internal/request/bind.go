@@ -1,6 +1,7 @@
 package request
 
 import (
+	"bytes"
 	"encoding/binary"
 
 	"fencepost/internal/wire"
@@ -54,16 +55,24 @@ func (b Bind) Parameter(n int) (value []byte) {
 	return value
 }
 
-// hasNoParameters recognizes the three usual forms of a Bind without parameters, which ask for all results in one format. It reports
-// false for a rarer form too, and the caller then treats the Bind like any other.
+// hasNoParameters recognizes the usual forms of a Bind without parameters, which name at most one format for parameters and one for
+// results. It reports false for a rarer form too, and the caller then treats the Bind like any other.
 func (b Bind) hasNoParameters() bool {
-	const noParameters = "\x00\x00\x00\x00"
-	const defaultResults, textResults, binaryResults = "\x00\x00", "\x00\x01\x00\x00", "\x00\x01\x00\x01"
-	switch string(b.afterNames) {
-	case noParameters + defaultResults, noParameters + textResults, noParameters + binaryResults:
-		return true
+	rest, hasParameterFormat := cutOneFormat(b.afterNames)
+	rest, hasNone := bytes.CutPrefix(rest, []byte{0, 0})
+	rest, hasResultFormat := cutOneFormat(rest)
+	hasFormats := hasParameterFormat && hasResultFormat
+	return hasFormats && hasNone && len(rest) == 0
+}
+
+// cutOneFormat cuts off a list of formats that is empty, or has only text or only binary.
+func cutOneFormat(p []byte) (rest []byte, found bool) {
+	const none, allText, allBinary = "\x00\x00", "\x00\x01\x00\x00", "\x00\x01\x00\x01"
+	switch string(p[:min(len(p), len(allText))]) {
+	case allText, allBinary:
+		return p[len(allText):], true
 	}
-	return false
+	return bytes.CutPrefix(p, []byte(none))
 }
 
 // AppendRenamed appends the beginning of the Bind m, up to the end of its names, with another name for the statement. replaced is

@@ -37,6 +37,9 @@ func ExpectsNoAnswerYet(p []byte) bool {
 	return true
 }
 
+// EndsLikeSync reports whether the last message in p may be a Sync. It reads one byte, and p must have a whole header.
+func EndsLikeSync(p []byte) bool { return p[len(p)-wire.HeaderSize] == wire.MsgSync }
+
 // OnlyPrepares reports whether the messages in p run no statement. The last of them may be incomplete only if it is a Parse.
 func OnlyPrepares(p []byte) bool {
 	for len(p) > 0 {

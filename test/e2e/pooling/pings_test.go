@@ -57,7 +57,8 @@ func TestPingsPassAFullPool(t *testing.T) {
 				Must(t, each.Send(Parse("a", ";"), DescribeStatement("a"), Flush))
 				Must(t, each.Expect("1 t n"))
 			}
-			c.sends(t, Script(RunNamed("a"), Sync), Script(Query(";")))
+			binary := &pgproto3.Bind{PreparedStatement: "a", ParameterFormatCodes: []int16{1}, ResultFormatCodes: []int16{1}}
+			c.sends(t, Script(binary, Execute("", 1), Sync), Script(Query(";")))
 
 			// The statements and the portal are now as the server would have left them.
 			holder.Does(t, "ROLLBACK")
@@ -66,6 +67,18 @@ func TestPingsPassAFullPool(t *testing.T) {
 				c.sends(t, Script(RunNamed(name), Sync))
 			}
 		}
+	}
+}
+
+func TestSyncInALaterPacket(t *testing.T) {
+	t.Parallel()
+	l := NewLab(t, "18", "default_pool_size = 1", "quick_pool_size = 1", patientQueue)
+	c := MustLogin(t, l.Transaction())
+	occupy(t, l.Transaction())
+	for _, turn := range [][2]string{{";", "1 2 I Z[I]"}, {"BEGIN", "1 2 C[BEGIN] Z[T]"}, {"COMMIT", "1 2 C[COMMIT] Z[I]"}} {
+		Must(t, c.Send(Parse("", turn[0]), Bind("", ""), Execute("", 0)))
+		l.Rows("SHOW CLIENTS") // Each event loop has had a turn after this.
+		c.Says(t, turn[1], Sync)
 	}
 }
 
@@ -118,6 +131,7 @@ func TestPingsNeedAServer(t *testing.T) {
 			failsAfter("paused", func() {
 				Must(t, g.Console().Send(Query("PAUSE transaction")))
 				Await(t, "the pause begins", func() bool { return strings.Contains(fmt.Sprint(g.Rows("SHOW DATABASES")), "paused:1") })
+				g.Rows("SHOW POOLS") // The pools have heard of it after this.
 			})
 			g.Command("RESUME transaction")
 			failsAfter("frozen", func() { Must(t, g.Node.Freeze()) })
@@ -161,4 +175,26 @@ func TestLoneSyncIsNotFailed(t *testing.T) {
 	Must(t, err)
 	Mentions(t, "the error", string(m.Body), "FATAL", "57P03", "stays committed")
 	Must(t, c.Expect("EOF"))
+}
+
+func TestPsycopgPipelineAfterAFullPool(t *testing.T) {
+	t.Parallel()
+	const script = `
+import logging, psycopg
+logging.disable()
+holder, c = psycopg.connect(""), psycopg.connect("")
+holder.execute("SELECT 2")
+for attempt in range(2):
+    try:
+        with c.pipeline(), c.transaction():
+            print(c.execute("SELECT 5").fetchone()[0])
+    except psycopg.Error as e:
+        print(e.sqlstate)
+    holder.rollback()
+`
+	python, err := PythonWithPsycopg()
+	Must(t, err)
+	l := NewLab(t, "18", "default_pool_size = 1", `query_wait_timeout = "2s"`)
+	out, err := l.Transaction().Command(t, nil, python, "-c", script)
+	Check(t, "psycopg", strings.Join(strings.Fields(out), " "), err, "53300 5")
 }
