@@ -40,6 +40,7 @@ type congestion struct {
 type overtaking struct {
 	*congestion
 	hp        *hostPool
+	joined    mono.Time
 	shortlist quick.Shortlist[listed]
 }
 
@@ -90,7 +91,7 @@ func (hp *hostPool) followCongestion() {
 }
 
 func (hp *hostPool) joinCongestion(c *congestion) {
-	o := &overtaking{congestion: c, hp: hp}
+	o := &overtaking{congestion: c, hp: hp, joined: hp.lane.now()}
 	hp.overtaking = o
 	hp.machine.Order = o
 	hp.lane.stats.Congested++

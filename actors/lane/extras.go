@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"fencepost/actors/backend"
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/mono"
 )
@@ -56,6 +57,12 @@ func (b *extraBudget) mustYield(now mono.Time, limit int) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.used > limit || now < b.yieldUntil
+}
+
+// IsExtra reports whether a leased backend is one of quick_pool_size. It must be called on the lane's loop.
+func IsExtra(b *backend.Backend) bool {
+	e := owner(b)
+	return e != nil && e.slot.IsExtra()
 }
 
 // serveExtras gives idle extra connections to quick waiters, here or on another loop, and gets one if there is none.

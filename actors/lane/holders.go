@@ -46,8 +46,9 @@ func (o *overtaking) followHolder(e *entry) {
 	}
 	switch {
 	case e.run == nil && !present.IsOver:
+		mayBeOldTrial := e.slot.IsExtra() && e.slot.Since() < o.joined
 		since := max(present.Began, e.slot.Since())
-		o.begin(e, &quick.Run{Kind: holder.Kind(), Number: present.Number, Enqueued: since, Started: since, IsTrial: e.slot.IsExtra(), IsUnqueued: true})
+		o.begin(e, &quick.Run{Kind: holder.Kind(), Number: present.Number, Enqueued: since, Started: since, IsTrial: mayBeOldTrial, IsUnqueued: true})
 	case e.run != nil && e.run.Shown != present.Statement:
 		o.mu.Lock()
 		defer o.mu.Unlock()

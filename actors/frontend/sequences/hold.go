@@ -210,7 +210,9 @@ func (h *Hold) Serves(p []byte) bool {
 	isPipeline := next.Len < len(p) // one of its later requests may ask
 	isUnread := hasUnreadText || willGrow || isPipeline || next.ShowsNoStatementYet()
 	mayAsk := isUnread || h.unknownCodeMayAsk(known)
-	if mayAsk && h.unreadRequests < h.maxUnreadRequests(known) {
+	// An extra connection that a lock blocks is lost to the quick transactions, so a mere possibility is not enough to get one.
+	isUnfounded := mayAsk && lane.IsExtra(h.Backend) && !h.anybodyAsksForValues(known)
+	if mayAsk && !isUnfounded && h.unreadRequests < h.maxUnreadRequests(known) {
 		h.unreadRequests++
 		return true
 	}

@@ -33,7 +33,7 @@ func TestQueryWaitTimeout(t *testing.T) {
 		{"a batch in two parts", Conversation{{whole[:2], "E[53300]"}, {whole[2:], "Z[I]"}}},
 		{"a batch with Flush", Conversation{{Script(whole[:2], Flush), "E[53300]"}, {Script(whole[2:4], Query("SELECT 1"), Flush, Sync), "Z[I]"}}},
 		{"two batches in one write", Conversation{{Script(whole, whole), "E[53300] Z[I] E[53300] Z[I]"}}},
-		{"three queries in one write", Conversation{{Script(Query("SELECT 1"), Query("SELECT 2"), Sync), "E[53300] Z[I] E[53300] Z[I] E[53300] Z[I]"}}},
+		{"three queries in one write", Conversation{{Script(Query("SELECT 1"), Query("SELECT 2"), Query("SELECT 3")), "E[53300] Z[I] E[53300] Z[I] E[53300] Z[I]"}}},
 		{"COPY without waiting", Conversation{{Script(Query("COPY x FROM STDIN"), CopyData("1\n"), CopyDone), "E[53300] Z[I]"}}},
 		{"function call", Conversation{{Script(&pgproto3.FunctionCall{Function: 177}), "E[53300] Z[I]"}}},
 		{"large", Conversation{{Script(Query("SELECT '" + strings.Repeat("x", 1<<20) + "'")), "E[53300] Z[I]"}}},
@@ -44,7 +44,7 @@ func TestQueryWaitTimeout(t *testing.T) {
 			cl := MustLogin(t, l.Transaction())
 			Should(t, cl.Hold(c.talk))
 			NotBefore(t, "it", began, 400*time.Millisecond)
-			cl.Hold(Conversation{{Script(Sync), "E[53300] Z[I]"}}) //nolint:errcheck // only that the session lives
+			cl.Says(t, "E[53300] Z[I]", Query("SELECT 4"))
 			cl.Terminate()
 		})
 	}

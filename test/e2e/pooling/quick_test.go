@@ -224,3 +224,21 @@ func TestRequestsWithoutAStatementOvertake(t *testing.T) {
 		Script(Parse("b", "BEGIN"), Sync),
 	)
 }
+
+// A client that has overtaken with nextval() keeps its extra connection for lastval(), but not for a statement that a lock blocks.
+func TestExtraConnectionIsKeptOnlyForLastval(t *testing.T) {
+	t.Parallel()
+	g := newCongested(t, Front{Lines: []string{`lastval_wait = "10s"`}})
+	g.SQL("CREATE SEQUENCE s", "GRANT ALL ON s TO PUBLIC")
+	g.turnOn(t, lockedUpdate)
+	for i := range 2 {
+		slow := MustLogin(t, g.Transaction())
+		slow.Does(t, "SELECT nextval('s')")
+		Must(t, slow.Send(Query("BEGIN"), Query(lockedUpdate)))
+		g.Waiting(3 + i)
+	}
+	g.quickClientsPass(t)
+	c := MustLogin(t, g.Transaction())
+	c.Asks(t, "SELECT nextval('s')", "3")
+	c.Asks(t, "SELECT lastval()", "3")
+}
