@@ -1,7 +1,9 @@
 package cluster
 
 import (
+	"encoding/hex"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -35,11 +37,18 @@ func (f *fleet) cancelFor(now time.Time, msg *CancelFor) {
 	if cancel.Done == nil {
 		cancel.Done = func() {}
 	}
+	if cancel.Answer == nil {
+		cancel.Answer = func([]byte) {}
+	}
 	if len(cancel.Key) == 0 || f.closing {
 		f.dropCancel(cancel)
 		return
 	}
 	if f.sendToIssuers(now, cancel) {
+		return
+	}
+	if awaitsReplies := msg.Answer != nil; awaitsReplies && f.meta.hasIssued(cancel.PeerID) {
+		cancel.Done() // The sender has only made sure that no other member has its number, so nothing is lost.
 		return
 	}
 	if f.meta.hasIssued(cancel.PeerID) || len(f.earlyCancels) >= maxEarlyCancels {
@@ -110,17 +119,21 @@ func (f *fleet) sendCancel(now time.Time, to *member, cancel CancelFor, done fun
 	if to.cancels >= maxCancels || !f.sendWithRetry(to, outgoing, answered) {
 		f.counts.cancelsRefused++
 		f.counts.dropped++
+		cancel.Answer(nil)
 		done()
 		return
 	}
 	f.counts.cancelsSent++
 	to.cancels++
+	answer := &Answer{}
 	over := func() {
 		close(answered)
+		reply, _ := hex.DecodeString(strings.Join(slices.Concat(answer.Rows...), "")) // The receiver checks what it gets.
+		cancel.Answer(reply)
 		done()
 	}
 	// The timer need not be set, because the next tick is never further away than this deadline.
-	f.requests[id] = &request{waits: map[evidence.Boot]*Answer{to.Boot: {}}, deadline: now.Add(CancelWait), cancels: to, done: over}
+	f.requests[id] = &request{waits: map[evidence.Boot]*Answer{to.Boot: answer}, deadline: now.Add(CancelWait), cancels: to, done: over}
 }
 
 // cancelArrived gives a cancel to the process's own; it is never passed on.
@@ -140,6 +153,8 @@ func (f *fleet) cancelArrived(ctx actor.Context, now time.Time, from *member, l 
 	f.requestID++
 	id, root, self := f.requestID, ctx.ActorSystem().Root, ctx.Self()
 	f.served[id] = e
-	done := func() { root.Send(self, &OperationDone{ID: id}) }
-	ctx.Send(f.attached.Cancels, &CancelFor{PeerID: l.peerID, Key: l.key, Done: sync.OnceFunc(done)})
+	result := &OperationDone{ID: id}
+	answer := func(reply []byte) { result.Rows = [][]string{{hex.EncodeToString(reply)}} } // Rows must be valid text.
+	done := func() { root.Send(self, result) }
+	ctx.Send(f.attached.Cancels, &CancelFor{PeerID: l.peerID, Key: l.key, Answer: answer, Done: sync.OnceFunc(done)})
 }

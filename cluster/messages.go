@@ -98,7 +98,7 @@ type (
 	}
 	// CancelFor asks for a cancel to be passed on to the members that have or had that PeerID, and is what their Cancels get.
 	// One for a member that does not appear within earlyCancelWait, or that has too many to deal with already, is dropped
-	// and counted. It is never passed on twice. Key is what the client sent.
+	// and counted. It is never passed on twice. Key is what the client sent, or a request about a process ID.
 	CancelFor struct {
 		PeerID uint32
 		Key    []byte
@@ -106,6 +106,9 @@ type (
 		// nothing more will be sent on its behalf. In what is sent to the fleet it may be nil; it is called there, too, when
 		// the cancel is dropped, or no answer comes within CancelWait. It does not block.
 		Done func()
+		// Answer carries a reply, and is called before Done. The fleet calls it for each member that it has tried, with nothing if that
+		// member has not replied, as versions up to 0.4.0 never do. In what is sent to the fleet it may be nil.
+		Answer func(reply []byte)
 	}
 	// Operate has every member that is alive, this one included, carry out an operation. Reply gets one OperationResult when
 	// all have answered or Timeout (default 10 s) is over; it must have room for it.

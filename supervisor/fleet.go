@@ -153,12 +153,11 @@ func (t *tree) attachFleet(ctx actor.Context) {
 	}
 }
 
-// inFleet passes a cancel on to a member of the fleet, and calls done when that has dealt with it; false if there is no
-// fleet.
-func (s *Fencepost) inFleet(peer uint16, key []byte, done func()) bool {
+// inFleet passes a cancel on to a member of the fleet, and returns false if there is no fleet.
+func (s *Fencepost) inFleet(cancel *cluster.CancelFor) bool {
 	if s.tree.fleet == nil {
 		return false
 	}
-	s.system.Root.Send(s.tree.fleet, &cluster.CancelFor{PeerID: uint32(peer), Key: key, Done: done})
+	s.system.Root.Send(s.tree.fleet, cancel)
 	return true
 }

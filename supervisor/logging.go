@@ -73,6 +73,8 @@ func (d *deadLetters) subscribe(system *actor.ActorSystem, log zerolog.Logger) {
 			m.Socket.Close()
 		case *cancelkey.CancelQuery:
 			m.Done()
+		case *cancelkey.SignalRequest:
+			m.Answer(cancelkey.Result{})
 		case *cancelkey.CancelRequest:
 			m.Done()
 		}

@@ -8,6 +8,7 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/frontend/cancelkey"
+	"fencepost/cluster"
 	"fencepost/internal/config"
 	"fencepost/internal/guard"
 	"fencepost/internal/seldom"
@@ -25,7 +26,7 @@ func (s *Fencepost) firstPeerID() uint16 {
 func (s *Fencepost) forwardCancel(peer uint16, key wire.CancelKey, done func()) {
 	cfg := s.config.Load()
 	p := cfg.Peers[int(peer)]
-	if p == nil && s.inFleet(peer, cancelkey.Bytes(key), done) {
+	if p == nil && s.inFleet(&cluster.CancelFor{PeerID: uint32(peer), Key: cancelkey.Bytes(key), Done: done}) {
 		return
 	}
 	secured := s.serverTLS.ofPeers()[int(peer)] // nil for a moment during the reload that adds the peer

@@ -17,7 +17,8 @@ import (
 )
 
 // After -R the cancel requests of the old process's clients reach its successor. The successor passes unknown keys back over an abstract
-// Unix socket: one packet with the key, which the old process answers by a close when the cancel is over.
+// Unix socket: one packet with the key, which the old process answers by a close when the cancel is over. A cancelkey.Signal
+// takes the same way, and gets a reply before the close.
 
 const (
 	passBackNetwork = "unixpacket"
@@ -43,9 +44,21 @@ func (l lingerer) lives() bool {
 
 // cancel passes a key back on a goroutine, and calls done within limit. Without a predecessor it only returns false.
 func (p *predecessor) cancel(key wire.CancelKey, limit time.Duration, done func()) bool {
+	return p.passBack(&cluster.CancelFor{Key: cancelkey.Bytes(key), Answer: func([]byte) {}, Done: done}, limit)
+}
+
+// passBack is cancel for any request. A predecessor that turns out to have ended gives no Answer.
+func (p *predecessor) passBack(m *cluster.CancelFor, limit time.Duration) bool {
 	addr := p.socket.Load()
 	if addr == nil {
 		return false
+	}
+	var reply []byte
+	done := func() {
+		if p.socket.Load() != nil {
+			m.Answer(reply)
+		}
+		m.Done()
 	}
 	p.passing.start(maxCancelling, done, func() {
 		c, err := net.DialUnix(passBackNetwork, nil, addr)
@@ -53,12 +66,12 @@ func (p *predecessor) cancel(key wire.CancelKey, limit time.Duration, done func(
 			p.socket.Store(nil)
 		}
 		if err != nil {
-			return // a cancel request has no answer
+			return
 		}
 		defer c.Close()
 		if sameUser(c) && c.SetDeadline(time.Now().Add(limit)) == nil {
-			_, _ = c.Write(cancelkey.Bytes(key))
-			_, _ = io.Copy(io.Discard, c)
+			_, _ = c.Write(m.Key)
+			reply, _ = io.ReadAll(c)
 		}
 	})
 	return true
@@ -83,7 +96,8 @@ func takeCancelsBack(s *Fencepost, successor io.Writer) {
 			_ = c.Close()
 			return
 		}
-		s.system.Root.Send(s.tree.cancel, &cluster.CancelFor{Key: key[:n], Done: func() { _ = c.Close() }})
+		answer := func(reply []byte) { _, _ = c.Write(reply) } // One small packet does not block.
+		s.system.Root.Send(s.tree.cancel, &cluster.CancelFor{Key: key[:n], Answer: answer, Done: func() { _ = c.Close() }})
 	}
 	guard.Loop(s.stopped, func() { acceptEach(ln, serve) })
 }

@@ -160,7 +160,7 @@ func (b *Backend) Receive(ctx actor.Context) {
 		b.silent = m.Silent
 		b.end(true, errors.New(m.Why))
 	case *Cancel:
-		b.startCancel(canceller{holder: m.Holder, done: m.Done})
+		b.CancelNow(m)
 	case *Interrupt:
 		b.interrupt(m)
 	case *actor.Stopping:
@@ -246,6 +246,7 @@ func (b *Backend) shut() {
 	b.loop.StopTimer(&b.promotion.timer)
 	b.endUse()
 	b.dropCheck()
+	b.reportCleaned()
 	if b.conn != nil {
 		if b.mayTerminate && b.conn.Queued() == 0 {
 			b.conn.Write(terminate)

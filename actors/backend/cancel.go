@@ -85,12 +85,25 @@ type canceller struct {
 	isOurs bool
 	// done, which may be nil, is called once on the loop when nothing more will be sent for this cancel.
 	done func()
+	// failed, which may be nil, is called before done if the server may not have got the cancel.
+	failed func()
+}
+
+func (c canceller) fail() {
+	if c.failed != nil {
+		c.failed()
+	}
 }
 
 func (c canceller) finish() {
 	if c.done != nil {
 		c.done()
 	}
+}
+
+// CancelNow carries out a Cancel for a holder that leaves in this turn of the loop. As a message it would come too late.
+func (b *Backend) CancelNow(m *Cancel) {
+	b.startCancel(canceller{holder: m.Holder, done: m.Done, failed: m.Failed})
 }
 
 // startCancel takes a cancel lease and sends the cancel from a goroutine, which ends with the server's close, with a failure, or after
@@ -102,6 +115,7 @@ func (b *Backend) startCancel(c canceller) {
 	}
 	if b.login == nil || len(b.login.Secret) == 0 { // a server that gave no key cannot be asked
 		b.send(&CancelEnded{Outcome: cancellease.NotSent})
+		c.fail()
 		c.finish()
 		return
 	}
@@ -142,6 +156,9 @@ func (b *Backend) sendCancel(id uint64, c canceller) {
 		b.loop.Post(func() {
 			b.mb.Run(func() {
 				defer c.finish() // also if what follows fails: the canceller waits for it
+				if r.Err != nil {
+					c.fail()
+				}
 				b.cancelEnded(id, r)
 			})
 		})

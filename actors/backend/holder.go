@@ -58,6 +58,9 @@ type holding struct {
 	rules  rules
 	screen screen
 
+	// cleaned is the function of AfterCleaning, or nil.
+	cleaned func(hasStopped bool)
+
 	// abandoned and trace describe what the holder has left unanswered.
 	abandoned Unanswered
 	trace     tracing.Context

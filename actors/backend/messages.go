@@ -57,6 +57,7 @@ type (
 	Cancel struct {
 		Holder Holder
 		Done   func()
+		Failed func() // is called before Done if the server may not have got the cancel; may be nil
 	}
 	// Interrupt is a Cancel of Fencepost's own, for query_timeout. It is answered by one Interrupted to ReplyTo, unless the connection
 	// is lost before.

@@ -1,6 +1,8 @@
 package frontend
 
 import (
+	"sync"
+
 	"fencepost/actors/backend"
 	"fencepost/actors/frontend/cancelkey"
 	"fencepost/actors/frontend/phase"
@@ -16,6 +18,7 @@ import (
 // cancelQuery carries out a client's cancel request. It cancels what the client runs or waits for. An idle client has nothing to cancel.
 func (f *Frontend) cancelQuery(m *cancelkey.CancelQuery) {
 	switch {
+	case f.responder != nil && f.responder.Cancel():
 	case f.awaitsBarrier():
 		f.Stats.QueueCancels++
 		f.beginMove(f.lease.ConditionWithoutInspection(), true)
@@ -23,7 +26,7 @@ func (f *Frontend) cancelQuery(m *cancelkey.CancelQuery) {
 		f.cancelHeldAnswer()
 	case f.phase == phase.Active:
 		if f.lease.noteCancel() {
-			f.lane.Send(f.Root, &lane.CancelLease{Backend: f.lease.Backend, Cancel: &backend.Cancel{Holder: f, Done: m.Done}})
+			f.lane.Send(f.Root, &lane.CancelLease{Backend: f.lease.Backend, Cancel: &backend.Cancel{Holder: f, Done: m.Done, Failed: m.Failed}})
 			return // the backend calls Done
 		}
 	case f.waitsWithLoneSync():
@@ -47,6 +50,45 @@ func (f *Frontend) cancelQuery(m *cancelkey.CancelQuery) {
 		f.Stats.IdleCancels++
 	}
 	m.Done()
+}
+
+// signalled carries out what another client, or this one, asks for by this client's process ID.
+func (f *Frontend) signalled(m *cancelkey.SignalRequest) {
+	result := cancelkey.Result{Facts: cancelkey.Done}
+	failed := func() { result.Facts = cancelkey.Unconfirmed }
+	done := sync.OnceFunc(func() { m.Answer(result) })
+	switch {
+	case f.phase == phase.Ended:
+		m.Answer(cancelkey.Result{})
+	case m.Owner != f.session.Owner(&f.Client):
+		m.Answer(cancelkey.Result{Facts: cancelkey.Denied})
+	case m.Verb == cancelkey.Find:
+		done()
+	case m.Verb == cancelkey.Cancel:
+		f.cancelQuery(&cancelkey.CancelQuery{Done: done, Failed: failed})
+	case m.Verb == cancelkey.TerminateAndWait && f.lease != nil && f.lease.ConditionWithoutInspection() != pool.Clean:
+		f.lease.Backend.AfterCleaning(func(hasStopped bool) {
+			if !hasStopped {
+				failed()
+			}
+			done()
+		})
+		f.cancelAndEnd(&backend.Cancel{Holder: f, Done: func() {}})
+	default:
+		f.cancelAndEnd(&backend.Cancel{Holder: f, Done: done, Failed: failed})
+	}
+}
+
+// cancelAndEnd is kill with a cancel that counts as the client's own. kill alone would let a write commit under synchronous replication.
+func (f *Frontend) cancelAndEnd(cancel *backend.Cancel) {
+	isRunning := f.lease != nil && f.lease.Server.Outstanding() > 0
+	if isRunning {
+		f.lease.Backend.CancelNow(cancel)
+	}
+	f.kill(pgerr.Terminated())
+	if !isRunning {
+		cancel.Done()
+	}
 }
 
 // noteCancel notes that the present request is to be cancelled, so that it is not repeated if the connection is lost. It reports

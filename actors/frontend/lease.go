@@ -64,6 +64,9 @@ func (f *Frontend) joinFeatures() {
 	if f.reset != nil {
 		f.reset.Join(&l.Lease)
 	}
+	if f.responder != nil {
+		f.responder.Join(&l.Lease)
+	}
 	if f.Route.PrepareUnnamed && f.Mode != shared.Session {
 		l.reuse = l.featureMemory.reuse.Join(&l.Lease, &f.sessions.reuseLog)
 	}

@@ -28,3 +28,10 @@ func Decode(messageType byte, body []byte) (pgproto3.FrontendMessage, error) {
 	}
 	return decoded, decoded.Decode(body)
 }
+
+// Values returns the parameters and formats of a Bind, which point into the message. A Query has none. It reports false if the message
+// is incomplete or malformed.
+func (m Message) Values() (bind pgproto3.Bind, isWellFormed bool) {
+	isWellFormed = m.IsWhole() && (m.Type == wire.MsgQuery || bind.Decode(m.Body) == nil)
+	return bind, isWellFormed
+}

@@ -124,13 +124,15 @@ func (r *reader) call(lead, schema, name Token, followsOperand bool) {
 	}
 }
 
-// specialCall notes the name of a built-in function that touches the session, and reports whether it is one. Such a name counts wherever
+// specialCall notes the name of a built-in function that touches a session, and reports whether it is one. Such a name counts wherever
 // it stands. Where it may be an alias, it only has the session checked, and package catalog adds what else the next client needs.
 func (r *reader) specialCall(lead, name Token, followsOperand bool) bool {
 	var b NameBuffer
 	function := r.Name(&b, name)
 	does, isSetConfig := special[string(function)], string(function) == "set_config"
 	switch {
+	case string(function) == cancelBackend, string(function) == terminateBackend:
+		r.Signals = true
 	case does == 0 && !isSetConfig:
 		return false
 	case r.MayNameColumns(lead, followsOperand):

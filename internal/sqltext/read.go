@@ -131,7 +131,7 @@ func (r *reader) read() Facts {
 	if r.Does&(Hidden|Keeps|Calls) != 0 && mayNameSequences(r.text) {
 		r.Does |= Sequences
 	}
-	if r.Does != 0 || r.Locals != nil {
+	if r.Does != 0 || r.Locals != nil || r.Signals {
 		f.Session = r.memory.report(&r.Report)
 	}
 	return f

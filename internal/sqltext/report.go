@@ -31,6 +31,7 @@ const (
 // Report is what a text may do to its session. It is not changed any more.
 type Report struct {
 	Does       Does
+	Signals    bool      // it calls pg_cancel_backend() or pg_terminate_backend()
 	Names      []string  // of settings, in lower case
 	Functions  []string  // called and not built in, without their schemas
 	Parameters []int     // $n whose values are names of settings

@@ -276,6 +276,7 @@ func (r *reader) code(body []byte, deeper bool) {
 			if in.setConfig(); in.Does&Sticks != 0 || len(in.Parameters) > 0 {
 				r.Does |= Sticks
 			}
+		case t.Sign == '(' && in.Spells(last, cancelBackend, terminateBackend): // They are as harmless as those in callable.
 		case t.Sign == '(' && last.IsName() && !in.among(last, callable):
 			name := in.Identifier(last)
 			r.Does |= special[name] & Sticks

@@ -11,8 +11,6 @@ import (
 var reasons = []struct{ mode, tests, words, why string }{
 	{"", `test_listen_(01|02|notletters)$`, "First differing element 1",
 		"compares the driver's process number, which is Fencepost's, with that in a notification"},
-	{"", `test_pool_min_size_restored_after_idle_connection_loss$`, "terminated.wait()",
-		"gives the driver's process number to pg_terminate_backend"},
 	{"session", `test_execute_script_interrupted_by_server$`, "the server connection was lost",
 		"expects the server's 57P01 for a terminated pg_sleep(); Fencepost says 08006"},
 	{"transaction", `test_execute_script_interrupted_by_server$`, "ConnectionDoesNotExistError not raised",

@@ -9,9 +9,9 @@ import (
 )
 
 // Cancel keys are ours, never the server's. Layout, for both lengths of secret; byte 0 is the first of what BackendKeyData
-// calls the process id, which is always positive:
+// calls the process id, which is always positive, and above those of real processes:
 //
-//	0        0 | random (7 bits)
+//	0        0 | random (7 bits), not all zero
 //	1, 2     peer_id (14 bits), its low 8 bits first
 //	3        random
 //	4 …      the secret: 4 bytes on protocol 3.0, 32 on 3.2, random but for
@@ -29,6 +29,9 @@ const (
 	maxHops     = 0b11 // as many as a new key allows
 )
 
+// MinID is the lowest process ID of a key. Linux has none above 1<<22.
+const MinID = 1 << 24
+
 // New makes a key. It cannot fail: crypto/rand ends the process rather than return too little.
 func New(peerID uint16, version uint32) wire.CancelKey {
 	n := shortSecret
@@ -36,8 +39,10 @@ func New(peerID uint16, version uint32) wire.CancelKey {
 		n = longSecret
 	}
 	b := make([]byte, pidSize+n)
-	rand.Read(b)
-	b[0] &= 0x7f
+	for b[0] == 0 {
+		rand.Read(b)
+		b[0] &= 0x7f
+	}
 	if peerID != 0 {
 		binary.LittleEndian.PutUint16(b[1:], peerID)
 		b[pidSize+hopsAt] |= maxHops

@@ -30,4 +30,15 @@ type (
 
 // CancelQuery asks a session to cancel what its client runs. Done is called on the session's loop, at least once, when nothing more will
 // be sent on its behalf.
-type CancelQuery struct{ Done func() }
+type CancelQuery struct {
+	Done func()
+	// Failed is called before Done if the server may not have got the cancel. It may be nil.
+	Failed func()
+}
+
+// SignalRequest carries a Signal to the Table, and from there to each session that has its ID. Answer is called at most once, from any
+// goroutine. A session that ends meanwhile may never answer, so the sender needs a time limit.
+type SignalRequest struct {
+	Signal
+	Answer func(Result)
+}

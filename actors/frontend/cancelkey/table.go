@@ -12,6 +12,9 @@ import (
 
 // Keys is what a Table knows; it outlives a failure of the actor.
 type Keys struct {
+	// IDs counts the process IDs of the keys. It may be nil.
+	IDs *IDs
+
 	Pids    map[Head]*actor.PID
 	tails   map[Head][]byte   // the rest of long secrets
 	waiting map[Head][]func() // Done of the last cancels passed on: a session that ends may not read them any more
@@ -37,6 +40,8 @@ type Table struct {
 	// PassBack is Forward for an unknown key, which the process before a restart may have issued. If there is no such process, it
 	// returns false and does not call done. It may be nil.
 	PassBack func(key wire.CancelKey, done func()) bool
+	// ToFleet and ToPredecessor pass a Signal on to the other processes that may have issued its ID. Either may be nil.
+	ToFleet, ToPredecessor Courier
 }
 
 // Receive implements actor.Actor.
@@ -45,6 +50,7 @@ func (t *Table) Receive(ctx actor.Context) {
 	case *Bind:
 		if k := t.find(HeadOf(m.Key)); t.Keys.Pids[k] == nil { // else chance has drawn it twice, and it stays the first session's
 			t.Keys.Pids[k] = m.PID
+			t.Keys.IDs.add(k.Pid, 1)
 			if len(m.Key.Secret) > shortSecret {
 				t.Keys.tails[k] = m.Key.Secret[shortSecret:]
 			}
@@ -55,6 +61,7 @@ func (t *Table) Receive(ctx actor.Context) {
 			return
 		}
 		delete(t.Keys.Pids, k)
+		t.Keys.IDs.add(k.Pid, -1)
 		delete(t.Keys.tails, k)
 		for _, done := range t.Keys.waiting[k] {
 			done() // a second call does no harm
@@ -64,8 +71,10 @@ func (t *Table) Receive(ctx actor.Context) {
 		if key, ok := keyOf(m.Key); ok {
 			ctx.Send(ctx.Self(), &CancelRequest{Key: key, Done: m.Done, Forwarded: true})
 		} else {
-			m.Done()
+			t.signalArrived(ctx, m)
 		}
+	case *SignalRequest:
+		t.signal(ctx, m, t.ToPredecessor, t.ToFleet)
 	case *CancelRequest:
 		t.cancel(ctx, m)
 	case *actor.Started, *actor.Stopping, *actor.Stopped, *actor.Restarting:

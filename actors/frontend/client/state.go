@@ -5,6 +5,7 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/backend/prepared"
+	"fencepost/actors/frontend/cancelkey"
 	"fencepost/internal/catalog"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/replay"
@@ -137,6 +138,13 @@ func (o OfflineStatements) Forget(name []byte) {
 	if o.session.Names != nil {
 		o.session.Names.Forget(name)
 	}
+}
+
+// Owner is equal for clients that have logged in as the same user, and have the same role on the same servers. The shard is part of it
+// because a copy of a cluster has the system identifier and the OIDs of its original.
+func (s *State) Owner(c *Client) cancelkey.Owner {
+	identity := s.Identity.Value()
+	return cancelkey.OwnerOf(c.User, c.Route.Spec.Shard.Name, identity.Cluster, identity.UserOID)
 }
 
 // Kept returns what the client keeps from one transaction to the next.

@@ -100,6 +100,8 @@ func (c *Session) Receive(ctx actor.Context) {
 	case *cancelkey.CancelQuery:
 		c.Root.Send(c.Deps.Admin, &Interrupt{From: c.Self})
 		m.Done()
+	case *cancelkey.SignalRequest:
+		m.Answer(cancelkey.Result{Facts: cancelkey.Denied})
 	case *actor.Stopping:
 		c.close(pgerr.Internal(errFailed).Fatal(), errFailed.Error())
 	case *actor.Stopped:

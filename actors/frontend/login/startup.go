@@ -223,7 +223,7 @@ func (st *Login) Attachment(req uint64, since time.Time) *lane.Attach {
 
 // Welcome ends the login. It sends the client the messages of a greeting and its new cancel key.
 func (st *Login) Welcome(greeting []byte) cancelkey.Head {
-	key := cancelkey.New(uint16(st.Deps.PeerID.Load()), st.Admit.Startup.NegotiatedVersion())
+	key := st.Deps.IDs.NewKey(uint16(st.Deps.PeerID.Load()), st.Admit.Startup.NegotiatedVersion())
 	st.bind = cancelkey.Bind{Key: key, PID: st.Self}
 	st.Root.Send(st.Deps.Cancel, &st.bind)
 	if st.Settings.LogConnections {

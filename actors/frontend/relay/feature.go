@@ -41,6 +41,8 @@ func (l *Lease) Join(feature Feature) { l.Features = append(l.Features, feature)
 type Recruiter interface {
 	// MayReset is called before the features see a text that may reset a setting of the client's startup packet.
 	MayReset()
+	// MayRespond is called before the features see a text that NeedsResponder.
+	MayRespond()
 	// UsesSequence is called for each statement that may use a sequence.
 	UsesSequence(use SequenceUse)
 	// SendsUnplanned is called for a Query or Bind while Lease.WhyUnplanned is set.

@@ -97,6 +97,9 @@ func (r *Pass) checkText() *pgerr.Error {
 	case facts.Is(sqltext.NamesReads):
 		r.replaceReadsOption(*m)
 	}
+	if NeedsResponder(r.Text.Facts) {
+		r.recruiter.MayRespond()
+	}
 	mayReset := r.Text.Facts.Is(sqltext.Restores) || !m.IsWhole()
 	if mayReset && r.Session.StartupSettings != client.NoSettings {
 		r.recruiter.MayReset()

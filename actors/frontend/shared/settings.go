@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/backend"
+	"fencepost/actors/frontend/cancelkey"
 	"fencepost/cluster/readiness"
 	"fencepost/internal/auth"
 	"fencepost/internal/outcome"
@@ -95,6 +96,8 @@ type Deps struct {
 	Log       zerolog.Logger
 	// PeerID goes into new cancel keys. It can change in a member of a fleet.
 	PeerID atomic.Uint32
+	// IDs are the process IDs that clients have. It may be nil.
+	IDs *cancelkey.IDs
 }
 
 // MaxLogins is how many connections may be logging in beside as many as there may be clients: after a failover all come at once.

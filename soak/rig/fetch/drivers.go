@@ -49,9 +49,9 @@ func archive(group, name, version, digest string) (_ string, err error) {
 //go:embed node
 var nodeProject embed.FS
 
-// NodePostgres returns a folder for NODE_PATH. It needs npm. The lock file pins every package by its digest.
+// NodePostgres returns a folder for NODE_PATH, which also has Knex. It needs npm. The lock file pins every package by its digest.
 func NodePostgres() (string, error) {
-	dir, err := cached("node-postgres-8.16.3", func(dir string) (err error) {
+	dir, err := cached("node-postgres-8.16.3-knex-3.3.0", func(dir string) (err error) {
 		defer try.Catch(&err)
 		project := try.Get(fs.Sub(nodeProject, "node"))
 		try.To(os.CopyFS(dir, project))

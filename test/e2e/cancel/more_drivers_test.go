@@ -8,12 +8,13 @@ import (
 	. "fencepost/test/e2e"
 )
 
-// TestMoreDriversCancel is TestDriversCancel for JDBC and node-postgres.
+// TestMoreDriversCancel is TestDriversCancel for JDBC, node-postgres and Knex.
 func TestMoreDriversCancel(t *testing.T) {
 	if !Full {
 		t.Skip("needs Java, Maven and Node: make test-drivers")
 	}
 	t.Parallel()
+	t.Run("Knex", cancelKnex)
 	for _, version := range []string{"13", "14", "15", "16", "17", "18"} {
 		t.Run("TCP, PostgreSQL "+version, func(t *testing.T) {
 			t.Parallel()

@@ -126,6 +126,9 @@ func TestOneFileKeepsCancelsThroughReloadAndTakeover(t *testing.T) {
 	Await(t, "the successor takes the logins", func() bool { return peerIDOf(MustLogin(t, successor)) != peerIDOf(afterReload) })
 	cancelsThrough(t, client, successor, second)
 	cancelsThrough(t, MustLogin(t, successor), successor, second)
+	for _, at := range []Place{successor, second} {
+		MustLogin(t, at).Asks(t, fmt.Sprintf("SELECT pg_cancel_backend(%d)", client.PID), "t")
+	}
 }
 
 func TestOneFileMemberYieldsItsPeerID(t *testing.T) {

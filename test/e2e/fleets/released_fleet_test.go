@@ -2,12 +2,14 @@ package fleets
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"fencepost/actors/frontend/cancelkey"
 	"fencepost/soak/fleet"
 	"fencepost/soak/rig/product"
 	. "fencepost/test/e2e"
@@ -53,6 +55,13 @@ func sharesAFleet(t *testing.T, release string) {
 	if cancels.Far == 0 || cancels.Missed+cancels.Foreign+len(cancels.Errors) > 0 {
 		t.Error(cancels)
 	}
+	// A released member does not answer a request about a process ID, so the caller must not get true.
+	caller := MustLogin(t, Place{Addr: l.Members[0].Addr, Database: "transaction"})
+	target := MustLogin(t, Place{Addr: l.Members[1].Addr, Database: "transaction"})
+	caller.Says(t, "E[55000] Z[I]", Query(fmt.Sprintf("SELECT pg_terminate_backend(%d)", target.PID|cancelkey.MinID)))
+	target.Asks(t, "SELECT 1", "1")
+	caller.Terminate()
+	target.Terminate()
 	calm()
 	for range 2 { // the first member gives the order
 		r, err := l.Switchover(ctx, 2)

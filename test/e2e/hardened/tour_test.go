@@ -8,6 +8,7 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/internal/catalog"
 	"fencepost/internal/outcome"
+	"fencepost/internal/ownsql"
 	"fencepost/internal/replay"
 	"fencepost/internal/role"
 	"fencepost/internal/room"
@@ -123,6 +124,7 @@ func (s *site) tour() {
 	s.tourChannels()
 	s.tourStandby()
 	s.tourCancel()
+	s.tourSignals()
 	s.tourReplay()
 	s.tourLostCommit()
 	s.Checkup(false, "standby") // All tests have a database in their settings that does not exist.
@@ -213,6 +215,19 @@ func (s *site) tourCancel() {
 	s.awaitSQL("'Blockers'", backend.ActivityQuery)
 	release()
 	s.AtRest()
+}
+
+func (s *site) tourSignals() {
+	c := MustLogin(s.T, s.Transaction(), "options", "-c search_path=shadows,pg_catalog,public")
+	defer c.Terminate()
+	target := MustLogin(s.T, s.Transaction())
+	defer target.Terminate()
+	call := fmt.Sprintf("SELECT pg_catalog.pg_cancel_backend(%d)", target.PID)
+	c.Asks(s.T, call, "t")
+	c.Does(s.T, "BEGIN", "SELECT 1")
+	c.Asks(s.T, call, "t")
+	c.Does(s.T, "COMMIT")
+	s.awaitSQL(ownsql.SignalPermission)
 }
 
 func (s *site) tourReplay() {

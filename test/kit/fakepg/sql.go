@@ -135,6 +135,9 @@ func parse(sql string) (all []statement, ok bool) {
 	if sql == catalog.LoginQuery || sql == catalog.UserMappingQuery || strings.HasPrefix(sql, customDefaultsHead) {
 		return []statement{{kind: selectRows}}, true
 	}
+	if sql == ownsql.SignalPermission { // Without a row, the call goes to the server.
+		return []statement{{kind: selectRows}}, true
+	}
 	if s, isResolvers := parseResolverQuery(sql); isResolvers {
 		return []statement{s}, true
 	}

@@ -1,0 +1,138 @@
+package signals
+
+import (
+	"cmp"
+	"context"
+	"strconv"
+	"sync"
+	"time"
+
+	"fencepost/actors/backend"
+	"fencepost/internal/auth"
+	"fencepost/internal/ownsql"
+	"fencepost/internal/state"
+)
+
+// permission is what a server has said about a caller. The zero value says that it has not answered.
+type permission struct {
+	roleOID                 string
+	mayCancel, mayTerminate bool
+	// hasTimeouts says that pg_terminate_backend() has its second argument.
+	hasTimeouts bool
+}
+
+func readPermission(row [][]byte) permission {
+	if len(row) != 4 {
+		return permission{}
+	}
+	version, _ := strconv.Atoi(string(row[3]))
+	return permission{roleOID: string(row[0]), mayCancel: string(row[1]) == "t", mayTerminate: string(row[2]) == "t", hasTimeouts: version >= 140000}
+}
+
+// canJudge reports false if the server has not answered, or has no function for the call.
+func (p permission) canJudge(c *call) bool {
+	return p.roleOID != "" && (p.hasTimeouts || len(c.Arguments) == 1)
+}
+
+func (p permission) allows(c *call, loginOID string) bool {
+	if c.Terminates {
+		return p.roleOID == loginOID && p.mayTerminate
+	}
+	return p.roleOID == loginOID && p.mayCancel
+}
+
+// hasOtherRole is for a client without a server connection. Its settings are all known then.
+func (c *caller) hasOtherRole() bool {
+	role := cmp.Or(c.session.Settings.Role(), c.session.Identity.Value().DefaultRole)
+	return role != state.NoRole && role.Name() != c.Route.Pool.ServerUser
+}
+
+// sideTarget is the login of the client's pool. A standby will do while there is no primary, because that is when most requests time out.
+func (c *caller) sideTarget() backend.Target {
+	spec := c.Route.Spec
+	view := spec.Shard.View()
+	host := cmp.Or(view.Elected, view.Reader)
+	if host == "" && len(view.Standbys) > 0 {
+		host = view.Standbys[0]
+	}
+	return backend.Target{
+		Host: host, Name: spec.Shard.NameOf(host), Hosts: spec.Hosts, TLS: spec.TLS, Tune: spec.Tune, Timeout: spec.Dial,
+		Database: spec.DBName, User: c.Route.Pool.ServerUser, Source: spec.Source, Refusals: &spec.Shard.Refusals, Need: auth.ForClient,
+		Params: map[string]string{"application_name": "fencepost cancel"},
+	}
+}
+
+// checkLimit bounds a check with its login.
+const checkLimit = 5 * time.Second
+
+// Checker runs ownsql.SignalPermission on side connections, one at a time for each login. It is safe for any goroutine.
+type Checker struct {
+	Dialer backend.Dialer
+
+	mu     sync.Mutex // guards logins and their counts of callers; nothing blocks while it is held
+	logins map[login]*checks
+}
+
+type login struct{ host, database, user string }
+
+// checks exists while callers wait for a check.
+type checks struct {
+	callers int
+
+	running sync.Mutex // is held during a check, and guards what follows
+	began   time.Time
+	last    permission
+}
+
+// check blocks for twice checkLimit at most. Callers share a check that has begun after they came, so none misses a REVOKE.
+func (k *Checker) check(t backend.Target) permission {
+	if t.Host == "" {
+		return permission{}
+	}
+	came, key := time.Now(), login{t.Host, t.Database, t.User}
+	shared := k.count(key, 1)
+	defer k.count(key, -1)
+	shared.running.Lock()
+	defer shared.running.Unlock()
+	if !shared.began.After(came) {
+		began := time.Now()
+		shared.last = k.query(t)
+		shared.began = began
+	}
+	return shared.last
+}
+
+// count changes the number of a login's callers.
+func (k *Checker) count(key login, change int) *checks {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.logins == nil {
+		k.logins = map[login]*checks{}
+	}
+	shared := cmp.Or(k.logins[key], &checks{})
+	k.logins[key] = shared
+	shared.callers += change
+	if shared.callers == 0 {
+		delete(k.logins, key)
+	}
+	return shared
+}
+
+// query drops errors. The caller then tries again on a connection of its pool, and gets any error from there.
+func (k *Checker) query(t backend.Target) (found permission) {
+	ctx, stop := context.WithTimeout(context.Background(), checkLimit)
+	defer stop()
+	conn, err := backend.OpenSide(ctx, k.Dialer, t)
+	if err != nil {
+		return permission{}
+	}
+	defer conn.CloseAndWait(ctx) // The next check may need its place on the server.
+	err = conn.Query(ctx, ownsql.Prologue+ownsql.SignalPermission, func(row [][]byte) error {
+		found = readPermission(row)
+		return nil
+	})
+	if err != nil {
+		return permission{}
+	}
+	return found
+}

@@ -1,0 +1,44 @@
+// Package signals makes pg_cancel_backend() and pg_terminate_backend() work with the process IDs that Fencepost gives its clients
+// (docs/dev/decisions/0109-signals-by-process-id.md).
+//
+//	call.go        which statements count, and the values of their arguments
+//	permission.go  the query with which a server says whether the caller may
+//	deliver.go     finds the client, and acts on it
+//	offline.go     a caller without a server connection, which is answered here so that it passes a full pool
+//	leased.go      a caller with one, whose statement still runs there and has its result corrected
+//	statements.go  the caller's prepared statements
+package signals
+
+import (
+	"fencepost/actors/frontend/client"
+	"fencepost/actors/frontend/relay"
+	"fencepost/internal/guard"
+	"fencepost/internal/pgerr"
+)
+
+// caller is a client that has used one of the two functions. It lives on its session's loop.
+type caller struct {
+	*client.Client
+	session *client.State
+	checker *Checker
+	// statements are those that make a call, by name. They are kept only in session mode, where nothing else follows a client's statements.
+	statements map[string]*statement
+	// leased is nil while the client has no server connection.
+	leased *leased
+	// foreignID is an ID that no client has turned out to have. The next lease need not search for it again.
+	foreignID uint32
+}
+
+// NewCaller returns the feature for one client.
+func (k *Checker) NewCaller(c *client.Client, session *client.State) relay.Responder {
+	return &caller{Client: c, session: session, checker: k, statements: map[string]*statement{}}
+}
+
+// inBackground runs work on a goroutine, and then has the session call then on its loop.
+func (c *caller) inBackground(work func() outcome, then func(outcome) relay.Response) {
+	root, self := c.Root, c.Self
+	resume := func(o outcome) {
+		root.Send(self, &relay.Resumed{Continue: func() relay.Response { return then(o) }})
+	}
+	guard.Go(func(p *guard.Panic) { resume(outcome{err: pgerr.Internal(p)}) }, func() { resume(work()) })
+}
