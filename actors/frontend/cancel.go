@@ -143,7 +143,7 @@ func (f *Frontend) mayHaveCommitted() bool {
 	if f.phase != phase.Active || f.lease == nil {
 		return false
 	}
-	if f.lease.Server.Answered() || f.lease.Server.OnlyStreams() || f.loss.is(guarded) {
+	if f.serverOnlyWaits() || f.lease.Server.OnlyStreams() || f.loss.is(guarded) {
 		return false
 	}
 	facts, _ := f.factsOfLoss()

@@ -40,6 +40,7 @@ type sessionsPart struct {
 	reuse    *reuse.Parse
 
 	timeout queryTimeout
+	silence silence
 	// timesTransaction is set while the time since Frontend.txBegan counts as a transaction in the statistics.
 	timesTransaction bool
 	// pinsAreChecked is set from checkPins until the next request is answered. checkedPins is its last result.

@@ -236,5 +236,6 @@ func (f *Frontend) factsOfLoss() (replay.Loss, replay.Request) {
 		Cancelled:   journal.Cancelled(),
 		Again:       f.loss != nil,
 		Unsent:      l.Backend.Withheld() && f.loss == nil,
+		NothingRan:  !l.MayHaveRun,
 	}, unanswered
 }

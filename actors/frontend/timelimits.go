@@ -105,12 +105,13 @@ func (f *Frontend) limitLease(took time.Duration) {
 	case isActive && server.Idle():
 	case isActive && exceeds(f.Now().Sub(f.txBegan), limits.Transaction):
 		f.kill(pgerr.TransactionTimeLimit())
-	case isActive && server.Answered():
+	case isActive && server.Answered() && f.scanner.AtBoundary():
 		if exceeds(took, limits.IdleTransaction) {
 			f.kill(pgerr.IdleTransactionTimeout())
 		}
-	case stopsInParse && exceeds(took, limits.IdleTransaction):
+	case isActive && f.isSilentForTooLong():
 		f.kill(pgerr.IdleTransactionTimeout())
+	case isActive && server.Answered(): // The server skips the message that is arriving.
 	case stopsInParse && !f.lease.InTransaction() && exceeds(took, limits.Idle):
 		f.kill(pgerr.ClientIdleTimeout())
 	case exceeds(took, limits.Query):

@@ -250,3 +250,20 @@ func (c *Conversation) Batch() uint32 { return c.batch }
 func (c *Conversation) Positions() (head, next uint32) {
 	return c.open.origin + uint32(c.open.head), c.open.origin + uint32(len(c.open.messages))
 }
+
+// RunsBeforeLast reports whether the server may be at work although it has only a part of the last message that was sent.
+func (c *Conversation) RunsBeforeLast() bool {
+	if c.hasLostTrack || c.copying != noCopy {
+		return true
+	}
+	earlier := c.open.all()[:max(0, c.open.len()-1)]
+	return slices.ContainsFunc(earlier, func(m Message) bool { return RunsCode[m.Type] || m.Type == wire.MsgSync })
+}
+
+// MayRunCode reports whether a message that RunsCode is unanswered.
+func (c *Conversation) MayRunCode() bool {
+	return c.hasLostTrack || slices.ContainsFunc(c.open.all(), func(m Message) bool { return RunsCode[m.Type] })
+}
+
+// RunsCode is set for the types of messages that can run a function. A Bind checks domains and evaluates constants.
+var RunsCode = [256]bool{wire.MsgQuery: true, wire.MsgFunctionCall: true, wire.MsgBind: true, wire.MsgExecute: true}

@@ -19,6 +19,8 @@ type Loss struct {
 	Again       bool // the request was a replay already
 	// Unsent: no byte of the request has left for the server.
 	Unsent bool
+	// NothingRan says that the server has got no whole message of the request that can run code.
+	NothingRan bool
 }
 
 // Action is what the frontend does about a loss; see the package's diagram.
@@ -121,12 +123,13 @@ func Decide(l Loss) Decision {
 func (l Loss) outcome() Outcome {
 	inBlock := l.Status != wire.TxIdle
 	commits := l.Kind == Opaque && !l.Uncommitted || l.Kind == Commit && l.Status == wire.TxOpen
+	hasNotRun := l.Unsent || l.NothingRan
 	switch {
-	case inBlock && (!commits || l.Unsent), l.Kind == Opens:
+	case inBlock && (!commits || hasNotRun), l.Kind == Opens:
 		return RolledBack
 	case l.Kind == Idle:
 		return NoWork
-	case l.Unsent:
+	case hasNotRun:
 		return NoEffect
 	case inBlock, l.Kind == Write, l.Kind == Opaque, l.Kind == Select: // also on a standby: it may be promoted before it runs the request
 		return Unknown

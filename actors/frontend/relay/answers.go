@@ -1,6 +1,8 @@
 package relay
 
 import (
+	"slices"
+
 	"fencepost/actors/backend"
 	"fencepost/internal/conversation"
 	"fencepost/internal/wire"
@@ -13,6 +15,7 @@ func (l *Lease) NoteSeen(seen *backend.Seen) {
 	if seen.Ready > 0 && l.Server.AtRest() {
 		l.writes.isUnanswered = false
 		l.stepwise.isUnanswered = false
+		l.MayHaveRun = false
 	}
 }
 
@@ -62,5 +65,20 @@ func (l *Lease) PassAnswers(answers conversation.Answers, seen *backend.Seen) co
 		answers = feature.Answered(answers, *seen)
 	}
 	l.NoteSessionAnswers(seen)
+	if seen.Ready > 0 && l.MayHaveRun {
+		l.MayHaveRun = l.Server.MayRunCode() || l.Backend.IsExchanging() || !onlyPreparesAfterReady(answers)
+	}
 	return answers
+}
+
+// onlyPreparesAfterReady reports whether the answers have a ReadyForQuery, and after it only those to Parse, Describe and Close.
+func onlyPreparesAfterReady(answers conversation.Answers) bool {
+	for _, answer := range slices.Backward(answers) {
+		switch answer.Type {
+		case wire.MsgParseComplete, wire.MsgParameterDescription, wire.MsgRowDescription, wire.MsgNoData, wire.MsgCloseComplete:
+		default:
+			return answer.Type == wire.MsgReadyForQuery
+		}
+	}
+	return false
 }

@@ -44,6 +44,8 @@ type leaseState struct {
 
 	// Commits knows whether the unanswered messages may commit the open transaction.
 	Commits request.CommitWatch
+	// MayHaveRun is set from a whole message that can run code until the client has the ReadyForQuery of that request.
+	MayHaveRun bool
 	// RolledBack is set if a statement has failed or was rolled back since the last inspection.
 	RolledBack bool
 	// InspectsOnAGuess is set if the inspection is due only because of unjudged statements.

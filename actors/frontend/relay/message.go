@@ -3,8 +3,10 @@ package relay
 import (
 	"bytes"
 
+	"fencepost/actors/backend/prepared"
 	"fencepost/actors/frontend/client"
 	"fencepost/actors/frontend/shared"
+	"fencepost/internal/conversation"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
@@ -28,6 +30,9 @@ func (r *Pass) takeMessage() *pgerr.Error {
 			return e
 		}
 	}
+	if !m.IsWhole() {
+		r.flushBeforePieces()
+	}
 	if m.DescribesPortal() {
 		r.Session.DescribesPortals = true
 	} else if needsEdit[m.Type] && !r.IsTracked {
@@ -36,6 +41,18 @@ func (r *Pass) takeMessage() *pgerr.Error {
 		}
 	}
 	return r.note()
+}
+
+// flushBeforePieces has the server answer the statements in front of a message that has not arrived whole. If the client stops inside
+// that message, no Flush can be added any more, and idle_transaction_timeout could not tell a waiting server from a busy one.
+func (r *Pass) flushBeforePieces() {
+	if r.Route.IdleTransaction == 0 || !r.message.NeedsSync() {
+		return
+	}
+	if r.Server.NeedsSync() && r.Server.MayRunCode() {
+		r.BeginEdit()
+		r.Out = prepared.AppendFlush(r.Out)
+	}
 }
 
 // mustSeeEachMessage reports whether a feature or a setting may object to a message that has no SQL.
@@ -169,6 +186,9 @@ func (r *Pass) note() *pgerr.Error {
 		return r.takePiece()
 	}
 	r.Position += m.Len()
+	if conversation.RunsCode[m.Type] {
+		r.MayHaveRun = true
+	}
 	if m.Type != wire.MsgDescribe && !r.Replay.IsRepeating { // The answers to a repeated request are not counted again.
 		r.Usage.SentWhole(m, r.knownStatements(), r.Text.Hint())
 	}

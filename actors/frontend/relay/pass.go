@@ -5,6 +5,7 @@ import (
 
 	"fencepost/actors/backend/prepared"
 	"fencepost/internal/catalog"
+	"fencepost/internal/conversation"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/request"
 	"fencepost/internal/wire"
@@ -115,6 +116,9 @@ func (r *Pass) takePiece() *pgerr.Error {
 		return pgerr.As(err)
 	}
 	r.Position += n
+	if piece.Last && conversation.RunsCode[piece.Type] {
+		r.MayHaveRun = true
+	}
 	if r.longParse != nil {
 		r.continueLongParse(&piece)
 	}
