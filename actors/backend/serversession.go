@@ -38,6 +38,7 @@ type serverSession struct {
 	// needsReset is set if the session has more state than this struct describes. The next cleaning resets it.
 	needsReset bool
 
+	tempBuffers TempBuffers
 	inspections inspections
 	// convertedUnder is zero unless the session HasConversions.
 	convertedUnder Formats
@@ -215,3 +216,15 @@ func (b *Backend) prepareDiscard(reset string) {
 		b.conn.Write(wire.AppendQuery(nil, "SET default_transaction_isolation = 'read committed'"))
 	}
 }
+
+// TempBuffers is what is known of a session's memory for temporary tables. Its first use fixes its size, and no reset undoes that.
+type TempBuffers struct {
+	MayBeFixed bool
+	// Size is as in state.Settings.TempBuffers, or negative if it is not known.
+	Size int64
+	// OnlyUser is the client that may have fixed the size, or 0 if there are several.
+	OnlyUser uint64
+}
+
+// TempBuffers returns that for the holder to read and change.
+func (b *Backend) TempBuffers() *TempBuffers { return &b.tempBuffers }

@@ -93,7 +93,9 @@ func (f *Frontend) retry(why retryReason, condition pool.Condition) {
 	switch stepAfter(why, wasCancelled, l.standby != nil && l.standby.HasAnswered) {
 	case keepTurn:
 		f.endLease()
-		f.enter(phase.Waiting)
+		if f.phase != phase.Waiting { // It still is if nothing was sent on the connection.
+			f.enter(phase.Waiting)
+		}
 		f.lane.Send(f.Root, &lane.Spoiled{Backend: l.Backend, Checkout: &f.attempt.Checkout})
 	case queueAgain:
 		f.giveBack(condition)

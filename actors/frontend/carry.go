@@ -109,6 +109,8 @@ func (f *Frontend) carryFailed(c carry.Change, e *pgerr.Error) {
 		f.fallBack(reads.Refused, pool.Dirty)
 	case e.Code == pgerr.InsufficientPrivilege && c.Removes.Has(backend.RandomSeed|backend.UnseenLocks):
 		f.retry(unfitConnection, pool.Broken) // EXECUTE may be revoked on the functions that remove these
+	case f.mayGetTempBuffersElsewhere(e):
+		f.retry(unfitConnection, pool.Broken)
 	case c.Removes.Has(backend.RemoteSessions): // The extension may be too old, or the role may lack a privilege.
 		f.retry(unfitConnection, pool.Broken)
 	case !canBeReset && c.From != b.Began().Settings:

@@ -22,6 +22,8 @@ func (f *Frontend) inspected(answers []byte) {
 	case e == nil:
 		l.ReadInspection(answers)
 	case l.MayInspectAgain(e):
+	case session.Changes.EndWithDiscard():
+		l.LearnFromDiscard()
 	case l.InspectsOnAGuess: // Nothing shows that the client has any state, so the connection is only reset.
 		f.giveBack(l.ConditionWithoutInspection())
 		session.Changes = nil

@@ -19,6 +19,10 @@ import (
 // prepare makes the connection ready for receipts if they are wanted, and has the other features join.
 func (f *Frontend) prepare() {
 	l := f.lease
+	if l.HasForeignTempBuffers() && f.needsOtherTempBuffers() {
+		f.retry(unfitConnection, pool.Broken)
+		return
+	}
 	if f.Route.Failover.ResolvesCommits {
 		next, givesReceipts := receipts.SetUp(&l.Lease, &f.sessions.noReceipts)
 		if next != nil {

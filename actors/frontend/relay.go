@@ -25,6 +25,7 @@ func (f *Frontend) activeData(p []byte) {
 	case f.readFollowsUnsyncedParse(p):
 		f.Conn.Stash(p)
 		f.syncBeforeRead()
+	case l.HasForeignTempBuffers() && f.movesForTempBuffers(p):
 	default:
 		f.Conn.Stash(f.relay(p))
 	}

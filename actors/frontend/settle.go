@@ -170,6 +170,10 @@ func (f *Frontend) settle() {
 	if session.Names != nil && f.StatementLimit() == 0 { // max_prepared_statements = 0: they do not follow their client
 		session.Names.Cleared()
 	}
+	if b.ForeignResidue().Has(backend.Irremovable) {
+		f.dropConnection()
+		return
+	}
 	f.giveBack(pool.Clean)
 	f.becomeIdle()
 }

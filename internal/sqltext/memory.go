@@ -42,7 +42,7 @@ func (m *Memory) report(r *Report) *Report {
 	if m == nil {
 		return new(*r)
 	}
-	m.key = append(m.key[:0], byte(r.Does), byte(r.Does>>8))
+	m.key = append(m.key[:0], byte(r.Does), byte(r.Does>>8), byte(r.Does>>16))
 	for _, name := range r.Functions {
 		m.key = append(append(m.key, name...), 0)
 	}

@@ -6,7 +6,7 @@ import (
 )
 
 // Does says what a text may do to the session it runs in.
-type Does uint16
+type Does uint32
 
 // What it may do.
 const (
@@ -26,6 +26,7 @@ const (
 	Calls                         // Report.Functions, or a procedure: the catalog says what they do
 	Prepares                      // SQL's PREPARE
 	SetsUnread                    // is TooLong, and may be a LOAD or a SET for the session
+	SizesBuffers                  // sets TempBuffers, perhaps only until the transaction ends
 )
 
 // Report is what a text may do to its session. It is not changed any more.
@@ -99,4 +100,16 @@ func (r *Report) SetsReading(value func(n int) []byte) bool {
 		}
 	}
 	return false
+}
+
+// TempBuffers is the only setting that a server process refuses to change for the rest of its life, from its first use of a temporary table.
+const TempBuffers = "temp_buffers"
+
+// SetsTempBuffers reports whether one execution sets TempBuffers. value is as for Bound, and r may be nil.
+func (r *Report) SetsTempBuffers(value func(n int) []byte) bool {
+	if r == nil {
+		return false
+	}
+	isItsName := func(n int) bool { return is(value(n), TempBuffers) }
+	return r.May(SizesBuffers) || slices.ContainsFunc(r.Parameters, isItsName) || slices.ContainsFunc(r.Locals, isItsName)
 }

@@ -193,7 +193,10 @@ func (r *reader) assigns(a Assignment) {
 	if !r.Unsure && r.Peek().Class != End {
 		r.assignsOwnOption(a)
 	}
-	if !a.Local {
+	if string(a.Name) == TempBuffers {
+		r.Does |= SizesBuffers
+	}
+	if outlivesTransaction := !a.Local || string(a.Name) == "seed"; outlivesTransaction {
 		r.changes(a.Name, a.Back)
 	} else if interprets(a.Name) {
 		r.Does |= Reinterprets
@@ -284,6 +287,7 @@ func (r *reader) code(body []byte, deeper bool) {
 		case t.Class == String && deeper:
 			r.code(in.AppendValue(nil, t), false)
 		}
+		r.Does |= in.Does & SizesBuffers
 	}
 	for _, name := range in.Names {
 		if strings.Contains(name, ".") {

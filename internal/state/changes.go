@@ -57,6 +57,7 @@ type Changes struct {
 	guesses   []string // what may be names of custom settings
 	mayLock   bool     // code has run that takes an advisory lock
 
+	discards  discards
 	longQuery sqltext.SetSearch // of the last Query that was too long to be read
 }
 
@@ -67,29 +68,31 @@ const maxCarried = 64 << 10
 func (c *Changes) Add(r *sqltext.Report, tracked func(name string) bool) {
 	for _, name := range r.Names {
 		if !ASCII(name) { // in another client's encoding it would name another setting
-			c.does |= sqltext.Sticks
+			c.note(sqltext.Sticks)
 		} else if !tracked(name) {
 			c.names = sqltext.Note(c.names, name)
+			c.discards.isFollowed = true
 		}
 	}
 	for _, name := range r.Functions {
 		c.functions = sqltext.Note(c.functions, name)
 	}
-	c.does |= r.Does
+	c.note(r.Does)
 	if len(c.names) >= sqltext.MaxNamed || len(r.Names) >= sqltext.MaxNamed {
-		c.does |= sqltext.Sticks
+		c.note(sqltext.Sticks)
 	}
 }
 
 // Suspect notes settings that code may have set behind a text.
 func (c *Changes) Suspect(names []string, tracked func(name string) bool) {
 	for _, name := range names {
+		c.discards.isFollowed = true
 		switch {
 		case tracked(name), slices.Contains(c.suspects, name):
 		case len(c.suspects) < maxSuspects:
 			c.suspects = append(c.suspects, name)
 		default:
-			c.does |= sqltext.Hidden
+			c.note(sqltext.Hidden)
 		}
 	}
 }
@@ -132,7 +135,10 @@ func (c *Changes) AddToLongQuery(piece []byte) {
 // Answered notes answers of the server. set: one was the tag of a SET, which may be one whose name is unknown. all: no more are owed.
 func (c *Changes) Answered(set, all bool) {
 	if set && c.May(sqltext.SetsUnread) {
-		c.does |= sqltext.Sticks
+		c.note(sqltext.Sticks)
+	}
+	if all && !c.discards.haveSucceeded() {
+		c.discards = discards{}
 	}
 	if all {
 		c.does &^= sqltext.TooLong | sqltext.SetsUnread
@@ -290,8 +296,6 @@ func (a *Answer) Row(kind, name, value []byte) {
 			a.pins |= Locks
 		}
 	case value == nil, setting == "transaction_isolation", setting == "transaction_read_only", setting == "transaction_deferrable":
-	case setting == "temp_buffers": // cannot be changed any more where temporary tables were used
-		a.pins |= Fixed
 	default:
 		plain, err := hex.DecodeString(string(value))
 		if err != nil {
@@ -320,6 +324,12 @@ func (c *Changes) After(kept Kept, q Question, a *Answer, tracked func(name stri
 	if !q.Things {
 		pins = kept.Pins &^ Unknown
 	}
+	if c.May(sqltext.Sticks) {
+		pins |= Fixed
+	}
+	if c.discards.haveSucceeded() && !c.discards.sticksAgain {
+		pins &^= Fixed
+	}
 	for _, x := range a.settings {
 		_, had := kept.Settings.Value(x.Name)
 		switch {
@@ -336,8 +346,6 @@ func (c *Changes) After(kept Kept, q Question, a *Answer, tracked func(name stri
 	}
 	if size > maxCarried {
 		list = nil
-	}
-	if c.May(sqltext.Sticks) || size > maxCarried {
 		pins |= Fixed
 	}
 	if q.Privileges == NoCatalogs && a.TemporarySchema { // the server cannot say whether that schema is empty, so the texts decide

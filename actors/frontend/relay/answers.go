@@ -26,6 +26,9 @@ func (l *Lease) NoteSessionAnswers(seen *backend.Seen) {
 		session.Names.Cleared()
 	}
 	if session.Changes != nil {
+		if seen.Channels == backend.Discarded {
+			session.Changes.NoteDiscarded()
+		}
 		session.Changes.Answered(seen.Set, l.Server.AtRest())
 	}
 	if seen.ParamsChanged {
@@ -60,6 +63,9 @@ func (l *Lease) PassAnswers(answers conversation.Answers, seen *backend.Seen) co
 	}
 	if seen.ChangedLogins || l.logins.isCarriedOut {
 		l.noteLoginChanges(seen)
+	}
+	if seen.Failed && l.HasForeignTempBuffers() {
+		l.noteRefusedTempBuffers(answers)
 	}
 	for _, feature := range l.Features {
 		answers = feature.Answered(answers, *seen)

@@ -60,8 +60,11 @@ func (l *Lease) NoteEffects(shown *sqltext.Report, reach *catalog.Reach) {
 	}
 	l.MayUnlisten = l.MayUnlisten || MayUnlistenUnseen(shown, reach)
 	l.noteDDL(reach.Does)
+	if all.May(sqltext.SizesBuffers) {
+		l.tempBuffers.isResized = true
+	}
 
-	const needsNoInspection = sqltext.Reinterprets | sqltext.Sequences // such as SET LOCAL and ALTER
+	const needsNoInspection = sqltext.Reinterprets | sqltext.Sequences | sqltext.SizesBuffers // such as SET LOCAL and ALTER
 	if all.Does&^needsNoInspection == 0 {
 		return
 	}
@@ -76,6 +79,20 @@ func (l *Lease) NoteEffects(shown *sqltext.Report, reach *catalog.Reach) {
 	l.Session.Changes.Guess(reach.Guesses)
 	if reach.Does&catalog.TakesLocks != 0 {
 		l.Session.Changes.SuspectLocks()
+	}
+}
+
+// noteTextInSessionMode notes what a text may leave that server_reset_query does not remove. Nothing is inspected in session mode, so
+// any DDL or call may have used a temporary table.
+func (l *Lease) noteTextInSessionMode(facts sqltext.Facts) {
+	if facts.May(sqltext.Keeps | sqltext.Calls) {
+		l.tempBuffers.isUsed = true
+	}
+	if facts.May(sqltext.SizesBuffers) {
+		l.tempBuffers.isResized = true
+	}
+	if facts.May(sqltext.Sticks) {
+		l.Leftovers.Residue |= backend.Irremovable
 	}
 }
 

@@ -204,6 +204,13 @@ func (l *Lease) learn(answer *state.Answer) {
 	b, session, statements := l.Backend, l.Session, l.Backend.Statements()
 	isReported := l.Deps.Names.Reported(b.Params())
 	kept := session.Changes.After(session.Kept(), session.Changes.Asked, answer, isReported)
+	if wasFixed := session.Pins&state.Fixed != 0 || session.Changes.May(sqltext.Sticks); wasFixed && kept.Pins&state.Fixed == 0 {
+		// DISCARD ALL has ended the pin, but the server process still has its seed, its libraries and the like.
+		b.SuspectResidue(backend.Irremovable)
+		if hasOtherUser := b.Reports().As(b.Began().Reports, backend.SessionUser) != b.Reports(); hasOtherUser {
+			kept.Pins |= state.Fixed
+		}
+	}
 
 	// A new temporary table may hide one that a prepared statement refers to. PostgreSQL notices that only for the first temporary
 	// object of a connection, which may have been another client's.
@@ -214,6 +221,10 @@ func (l *Lease) learn(answer *state.Answer) {
 	}
 	if answer.TemporarySchema {
 		statements.NoteTemporarySchema()
+	}
+	// A rollback takes away the schema of a session's first temporary table, but not the memory.
+	if answer.TemporarySchema || l.RolledBack && session.Changes.Asked.Things {
+		l.tempBuffers.isUsed = true
 	}
 	statements.NoteTransactionsEnded(!l.RolledBack)
 	l.RolledBack = false
@@ -227,6 +238,12 @@ func (l *Lease) learn(answer *state.Answer) {
 	l.FollowReadsOption(session.Settings)
 	// With a Fixed pin, the session may have values that are not in kept, and that must not be overwritten.
 	l.LacksStartupSettings = session.Settings != kept.Settings && kept.Pins&state.Fixed == 0
+}
+
+// LearnFromDiscard takes the place of an inspection that has failed after DISCARD ALL.
+func (l *Lease) LearnFromDiscard() {
+	l.Backend.SuspectResidue(backend.Irremovable)
+	l.learn(&state.Answer{})
 }
 
 // Inspection returns the query that NeedsInspection has found due.

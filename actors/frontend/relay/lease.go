@@ -75,7 +75,8 @@ type leaseState struct {
 	logins      loginChanges   // oldlogins.go
 	usages      backend.Usages // newcode.go
 
-	stepwise stepwiseStatements // stepwise.go
+	stepwise    stepwiseStatements // stepwise.go
+	tempBuffers tempBuffersUse     // tempbuffers.go
 
 	// explainedReports are the values of backend.Reports that the session's state accounts for. See explainReports.
 	explainedReports backend.Params
@@ -169,6 +170,9 @@ func (l *Lease) Release() {
 	}
 	l.endUsage()
 	l.passOnUsages()
+	if l.tempBuffers.isUsed {
+		l.passOnTempBuffers()
+	}
 	l.DDL.countIn(nil)
 	if l.longParse != nil {
 		l.longParse.Abandon()
@@ -186,6 +190,7 @@ func (l *Lease) ConditionWithoutInspection() pool.Condition {
 	mayHaveState := !session.InSessionMode && (session.Changes != nil || session.Pins != 0 || l.Unjudged.HasRun)
 	hasUnexplainedReports := l.Mode != shared.Session && b.Reports() != l.explainedReports
 	if mayHaveState || hasUnexplainedReports {
+		l.tempBuffers.isUsed = true
 		l.Leftovers.NeedsReset = true
 		if session.Pins&state.Statements != 0 || session.Changes.May(sqltext.Hidden|sqltext.Keeps) || l.Unjudged.HasRun {
 			b.Statements().MayHaveSQLNames()

@@ -143,6 +143,7 @@ func (r *Pass) edit() *pgerr.Error {
 		r.stepwise.noteInSessionMode(m, r.Text.Facts)
 		if m.HasText() {
 			r.announceLoginChanges(r.Text.Facts)
+			r.noteTextInSessionMode(r.Text.Facts)
 			r.Session.BuiltinStatements.Note(*m, r.Text.Facts)
 		}
 	case m.Type == wire.MsgQuery:

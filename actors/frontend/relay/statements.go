@@ -187,6 +187,9 @@ func (r *Pass) noteBind(m request.Message, bind *request.Bind, facts sqltext.Fac
 		statements.NoteChangeOfMeaning()
 		r.Conversions.hasSetFormats = true
 	}
+	if report != nil && facts.Session.SetsTempBuffers(bind.Parameter) {
+		r.tempBuffers.isResized = true
+	}
 	facts.Session = report
 	r.noteStatement(facts)
 }

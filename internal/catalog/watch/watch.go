@@ -27,6 +27,8 @@ type Watch struct {
 	NumbersAsked atomic.Bool
 	// FormatsVary is set once a transaction has set TimeZone or the like, and has then run code that Converts.
 	FormatsVary atomic.Bool
+	// TempBuffersVary is set once a client could not set temp_buffers because of the temporary table of another.
+	TempBuffersVary atomic.Bool
 	// Defining counts the open transactions that have DDL. Each calls Outdate or Suspect before it leaves the count.
 	Defining atomic.Int32
 	// Dropped counts the transactions with a DROP, GRANT or REVOKE, which need not outdate the catalog.
