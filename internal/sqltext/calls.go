@@ -95,11 +95,12 @@ func (r *reader) calls(head, last Token) {
 				r.Does |= Keeps | Leaves
 			}
 		case 'c', 'e':
+			mayWrapExecute := r.Is(head, "explain") || r.Is(head, "create") && r.Is(last, "as")
 			if r.Is(head, "explain") && is(word, "create") {
 				r.Does |= Keeps | Hidden | Reinterprets
 				r.traits |= Defines
-			} else if r.Is(head, "explain") && is(word, "execute") {
-				r.Does |= Keeps | Hidden
+			} else if mayWrapExecute && is(word, "execute") {
+				r.execute()
 			}
 		case 'o':
 			followsOperand = followsOperand || is(word, "on") && r.Is(last, "distinct")

@@ -23,6 +23,14 @@ func (f Facts) Deallocates() string {
 	return f.Session.Drops
 }
 
+// Executes is Report.Executes, or "" without a report.
+func (f Facts) Executes() string {
+	if f.Session == nil {
+		return ""
+	}
+	return f.Session.Executes
+}
+
 // Kind is what the statements of a text are, taken together.
 type Kind uint8
 

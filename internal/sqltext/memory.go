@@ -46,7 +46,8 @@ func (m *Memory) report(r *Report) *Report {
 	for _, name := range r.Functions {
 		m.key = append(append(m.key, name...), 0)
 	}
-	shared := !r.Signals && len(m.key) <= maxKey && len(r.Names)+len(r.Parameters)+len(r.Locals)+len(r.Drops)+len(r.Channels)+len(r.Subjects) == 0
+	details := len(r.Names) + len(r.Parameters) + len(r.Locals) + len(r.Drops) + len(r.Executes) + len(r.Channels) + len(r.Subjects)
+	shared := !r.Signals && len(m.key) <= maxKey && details == 0
 	if known := m.reports[string(m.key)]; shared && known != nil {
 		return known
 	}

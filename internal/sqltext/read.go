@@ -127,6 +127,7 @@ func (r *reader) read() Facts {
 	}
 	if r.Unsure || f.Statements > 1 {
 		r.Drops = ""
+		r.Executes = ""
 	}
 	if r.Does&(Hidden|Keeps|Calls) != 0 && mayNameSequences(r.text) {
 		r.Does |= Sequences

@@ -38,6 +38,7 @@ type Report struct {
 	Parameters []int     // $n whose values are names of settings
 	Locals     []int     // the same for settings that last as long as the transaction
 	Drops      string    // the name in a text that is one DEALLOCATE
+	Executes   string    // the name in a text that is one EXECUTE, also inside EXPLAIN or CREATE TABLE AS
 	Channels   []Channel // of LISTEN and UNLISTEN, in order
 	Subjects   []Subject // of the statements that are Vacates or ChangesLogins
 }

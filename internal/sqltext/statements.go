@@ -54,7 +54,9 @@ func (r *reader) statement(head Token, defines bool) {
 		return
 	case r.Is(head, "call"):
 		r.Does |= Calls
-	default: // EXECUTE, and what is not known
+	case r.Is(head, "execute"):
+		r.execute()
+	default: // what is not known
 		r.Does |= Hidden | Keeps
 	}
 	r.calls(head, Token{})
@@ -62,6 +64,14 @@ func (r *reader) statement(head Token, defines bool) {
 
 // SharedPrefix begins the names under which servers know the prepared statements that clients share.
 const SharedPrefix = "fencepost_"
+
+// execute looks ahead for what follows EXECUTE.
+func (r *reader) execute() {
+	r.Does |= Hidden | Keeps
+	if name := r.Peek(); name.IsName() {
+		r.Executes = r.Identifier(name)
+	}
+}
 
 // deallocate looks ahead for what follows DEALLOCATE.
 func (r *reader) deallocate() {

@@ -289,5 +289,8 @@ func (n *Names) close(out []byte, c *Cache, name []byte, message conversation.Me
 		n.remove(was.name)
 	}
 	c.sent(message, o)
+	if o.was != nil && o.was.mayBeExposed {
+		return appendClose(out, o.was.name)
+	}
 	return appendClose(out, nothing)
 }

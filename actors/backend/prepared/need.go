@@ -18,6 +18,8 @@ type owned struct {
 	serial  uint64 // of the client's Parse
 	// isShapeSettled says that no earlier description can replace shape any more (descriptions.go).
 	isShapeSettled bool
+	// mayBeExposed says that the server may have a copy under this very name (expose.go).
+	mayBeExposed bool
 }
 
 // holding is the time in which a client held the server connection on which it parsed. The Parse saw what the client's transaction
@@ -140,11 +142,16 @@ func (c *Cache) outOfDate() {
 // parse appends a Parse of o in place of the statement replaced, which may be nil. It is the client's own if own has its names.
 func (c *Cache) parse(out []byte, o *owned, replaced *entry, limit int, own op) ([]byte, *entry) {
 	out, e := c.addEntry(out, o, replaced, limit, own)
+	return appendParse(out, e.name, o.typedText()), e
+}
+
+// typedText is the text for a Parse, with the types of parameters that the client's own Parse has resolved.
+func (o *owned) typedText() string {
 	text := o.st.text
 	if o.shape.state == known { // a ParameterDescription lists the types as a Parse does
 		text = text[:strings.IndexByte(text, 0)+1] + o.shape.types.Value()
 	}
-	return appendParse(out, e.name, text), e
+	return text
 }
 
 // addEntry notes the Parse that parse appends, and appends the Closes that make room for it.

@@ -55,6 +55,8 @@ type State struct {
 	InspectionFailed bool
 	// DescribesPortals is set once the client has sent a Describe of a portal.
 	DescribesPortals bool
+	// PreparesExecute is set once the client has sent a Parse of SQL that names another statement.
+	PreparesExecute bool
 }
 
 // MaxPreferLast bounds PreferLastFor, so that connections which a pool does not need fall idle.

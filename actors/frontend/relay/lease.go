@@ -77,6 +77,7 @@ type leaseState struct {
 
 	stepwise    stepwiseStatements // stepwise.go
 	tempBuffers tempBuffersUse     // tempbuffers.go
+	exposed     *exposedStatements // execute.go
 
 	// explainedReports are the values of backend.Reports that the session's state accounts for. See explainReports.
 	explainedReports backend.Params

@@ -32,11 +32,7 @@ func OwnMessages(p Purpose, messages []byte) *OwnQuery {
 // QueryAfterAnswer returns an OwnQuery that runs some statements, one in each string, between two of the client's requests.
 // It spares what the client still needs of the connection. If that is nothing, the client does not notice a loss of the connection.
 func (l *Lease) QueryAfterAnswer(statements ...string) *OwnQuery {
-	purpose := NothingAtStake
-	hasStateOnServer := l.Session.KeepsConnection() || l.Session.Changes != nil || l.InTransaction()
-	if hasStateOnServer {
-		purpose = AfterAnswer
-	}
+	purpose := l.purposeAfterAnswer()
 	if !l.Session.Names.UnnamedIsOnlyHere() {
 		return OwnSQL(purpose, strings.Join(statements, ";"))
 	}
@@ -47,6 +43,14 @@ func (l *Lease) QueryAfterAnswer(statements ...string) *OwnQuery {
 	q := OwnMessages(purpose, wire.AppendSync(messages))
 	q.SparesUnnamed = true
 	return q
+}
+
+func (l *Lease) purposeAfterAnswer() Purpose {
+	hasStateOnServer := l.Session.KeepsConnection() || l.Session.Changes != nil || l.InTransaction()
+	if hasStateOnServer {
+		return AfterAnswer
+	}
+	return NothingAtStake
 }
 
 // Purpose says what the client has at stake during an OwnQuery, and so what a cancel or the loss of the connection means.

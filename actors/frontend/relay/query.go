@@ -30,6 +30,13 @@ func (r *Pass) editQuery(m request.Message) *pgerr.Error {
 	if r.refusesAsPinning() && r.RefuseQuery(m, pgerr.StatementPins()) {
 		return nil
 	}
+	if name := r.Text.Facts.Executes(); name != "" {
+		r.exposeForQuery(m, name)
+		if r.Waits || r.IsTracked {
+			return nil
+		}
+		r.judgeExecuted(name)
+	}
 	if r.mayReadForeignSequenceValue() {
 		e := pgerr.NumbersNotKept()
 		if r.RefuseQuery(m, e) || r.Server.Skipping() {

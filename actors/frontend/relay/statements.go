@@ -73,6 +73,13 @@ func (r *Pass) editParse(m request.Message) *pgerr.Error {
 	case !isUnnamed && r.nameIsUncertain():
 		return r.errorIfTrackIsLost()
 	}
+	if r.Text.Facts.Executes() != "" {
+		r.Session.PreparesExecute = true
+		r.exposeForMessage(r.Text.Facts)
+		if r.Waits {
+			return nil
+		}
+	}
 	r.IsTracked = true
 	switch {
 	case m.IsLong():
@@ -102,6 +109,14 @@ func (r *Pass) editBind(m request.Message) *pgerr.Error {
 	}
 	names := r.Session.Names
 	r.judgeBind(bind.Statement)
+	if r.Session.PreparesExecute {
+		facts := names.Facts(bind.Statement)
+		r.exposeForMessage(facts)
+		if r.Waits {
+			return nil
+		}
+		r.judgeExecuted(facts.Executes())
+	}
 	r.recallDescription(m, bind.Statement)
 	switch {
 	case r.mayReadForeignSequenceValue():
@@ -200,7 +215,12 @@ func namesSettingsByParameter(report *sqltext.Report) bool {
 }
 
 func (r *Pass) editDescribe(m request.Message, name []byte) *pgerr.Error {
+	if r.Session.PreparesExecute {
+		r.exposeForMessage(r.Session.Names.Facts(name))
+	}
 	switch {
+	case r.Waits:
+		return nil
 	case len(name) == 0:
 		if e := r.provideUnnamed(); e != nil || r.Waits || r.IsTracked {
 			return e

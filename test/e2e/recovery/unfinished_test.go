@@ -39,7 +39,7 @@ func TestLossOfARequestThatRanNothing(t *testing.T) {
 		"after a write":     {Script(Query("DELETE FROM w"), describe), 0, "C[DELETE 0] Z[I] 1 t n", "08006"},
 		"half a Bind":       {Script(describe, Bind("", "s", "value")), 4, "1 t n", "08006"},
 		"a prepared COMMIT": {Script(Query("BEGIN"), Parse("", "COMMIT"), Flush), 0, "C[BEGIN] Z[T] 1", "57P01"},
-		"a Bind runs code":  {Script(Parse("", "SELECT stuck()"), Bind("", ""), Sync), 0, "1 N[00000]", "08007"},
+		"a Bind runs code":  {Script(Parse("", "SELECT stuck()"), Bind("", ""), Sync), 0, "1 N[]", "08007"},
 		"after an Execute":  {Script(Query(""), Run("DELETE FROM w"), describe), 0, "I Z[I] 1 2 C[DELETE 0] 1 t n", "08007"},
 	} {
 		for _, at := range []Place{l.Transaction(), l.Session()} {
@@ -92,7 +92,7 @@ func TestSilenceInsideARequestIsIdle(t *testing.T) {
 	for _, check := range checks {
 		check()
 	}
-	l.Eventually(0, "pid IN (SELECT pid FROM pg_locks WHERE relation = 'w'::regclass)")
+	l.SQL("BEGIN; LOCK w; COMMIT")
 	Same(t, "rows", l.Value("SELECT count(*)::text FROM w"), "0")
 }
 
