@@ -72,19 +72,22 @@ func (l *Lease) PassAnswers(answers conversation.Answers, seen *backend.Seen) co
 	}
 	l.NoteSessionAnswers(seen)
 	if seen.Ready > 0 && l.MayHaveRun {
-		l.MayHaveRun = l.Server.MayRunCode() || l.Backend.IsExchanging() || !onlyPreparesAfterReady(answers)
+		l.MayHaveRun = l.nextRequestMayHaveRun(answers)
 	}
 	return answers
 }
 
-// onlyPreparesAfterReady reports whether the answers have a ReadyForQuery, and after it only those to Parse, Describe and Close.
-func onlyPreparesAfterReady(answers conversation.Answers) bool {
+// nextRequestMayHaveRun is for a pipeline. It reports whether code may have run after the last ReadyForQuery among these answers.
+func (l *Lease) nextRequestMayHaveRun(answers conversation.Answers) bool {
+	if l.Server.MayRunCode() || l.Backend.IsExchanging() {
+		return true
+	}
 	for _, answer := range slices.Backward(answers) {
 		switch answer.Type {
 		case wire.MsgParseComplete, wire.MsgParameterDescription, wire.MsgRowDescription, wire.MsgNoData, wire.MsgCloseComplete:
 		default:
-			return answer.Type == wire.MsgReadyForQuery
+			return answer.Type != wire.MsgReadyForQuery
 		}
 	}
-	return false
+	return true
 }

@@ -32,6 +32,9 @@ func (r *Pass) noteStatement(facts sqltext.Facts) {
 	r.announceLoginChanges(facts)
 	r.suspectLoginChanges(facts, r.Reach.Does)
 	r.NoteEffects(facts.Session, &r.Reach)
+	if r.exposed != nil {
+		r.noteExecuted(facts.Executes())
+	}
 	r.mayHaveHiddenReset = r.mayHaveHiddenReset || r.Session.MayResetStartupSetting(&r.Reach)
 	if r.Reach.Resets != nil {
 		r.warnOfResets()

@@ -106,16 +106,24 @@ func (r *Pass) exposeForQuery(m request.Message, name string) {
 	}
 }
 
-// judgeExecuted adds to r.Reach that of the driver's statement which an EXECUTE runs, and notes what that statement's text shows.
+// judgeExecuted adds to r.Reach that of the driver's statement which an EXECUTE runs.
 func (r *Pass) judgeExecuted(name string) {
 	if r.exposed == nil || !r.Session.Names.CanExpose(name) {
 		return
 	}
 	outer := r.Reach
 	r.judgeBind([]byte(name))
+	r.Reach.Add(outer)
+}
+
+// noteExecuted notes what that statement's text shows, when the EXECUTE is sent. For a Bind that still waits, a change of settings
+// would outdate the very Parse that it waits for.
+func (r *Pass) noteExecuted(name string) {
+	if !r.Session.Names.CanExpose(name) {
+		return
+	}
 	if report := r.Session.Names.Facts([]byte(name)).Session; report != nil {
 		unknownValue := func(int) []byte { return nil }
 		r.NoteEffects(report.Bound(unknownValue), &r.Reach)
 	}
-	r.Reach.Add(outer)
 }

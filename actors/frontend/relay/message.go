@@ -30,7 +30,7 @@ func (r *Pass) takeMessage() *pgerr.Error {
 			return e
 		}
 	}
-	if !m.IsWhole() {
+	if r.Route.IdleTransaction > 0 && !m.IsWhole() {
 		r.flushBeforePieces()
 	}
 	if m.DescribesPortal() {
@@ -46,10 +46,7 @@ func (r *Pass) takeMessage() *pgerr.Error {
 // flushBeforePieces has the server answer the statements in front of a message that has not arrived whole. If the client stops inside
 // that message, no Flush can be added any more, and idle_transaction_timeout could not tell a waiting server from a busy one.
 func (r *Pass) flushBeforePieces() {
-	if r.Route.IdleTransaction == 0 || !r.message.NeedsSync() {
-		return
-	}
-	if r.Server.NeedsSync() && r.Server.MayRunCode() {
+	if r.message.NeedsSync() && r.Server.NeedsSync() && r.Server.MayRunCode() {
 		r.BeginEdit()
 		r.Out = prepared.AppendFlush(r.Out)
 	}

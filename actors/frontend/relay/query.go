@@ -27,6 +27,9 @@ func (r *Pass) editQuery(m request.Message) *pgerr.Error {
 	} else {
 		r.JudgeText(m.Body, false)
 	}
+	if isHarmless := r.Text.Facts.Session == nil && r.Reach.Does == 0; isHarmless {
+		return nil
+	}
 	if r.refusesAsPinning() && r.RefuseQuery(m, pgerr.StatementPins()) {
 		return nil
 	}

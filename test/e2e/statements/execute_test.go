@@ -22,6 +22,7 @@ func TestSQLExecutesADriversStatement(t *testing.T) {
 		Script(DescribeStatement("outer"), Sync),
 		Once("outer"),
 		Script(Parse("Set", "SELECT set_config('app.tenant', $1, false)"), Run(`EXECUTE "Set"('1')`), Sync),
+		Script(Parse("plans", "SELECT set_config('work_mem', '3MB', false)"), Parse("runs", "EXECUTE plans"), Once("runs")),
 		Script(Parse("write", "INSERT INTO w VALUES (1)"), Sync),
 	}
 	for _, form := range []func(string) []pgproto3.FrontendMessage{
@@ -29,7 +30,8 @@ func TestSQLExecutesADriversStatement(t *testing.T) {
 		func(sql string) []pgproto3.FrontendMessage { return UnnamedRequest(sql) },
 	} {
 		for _, sql := range []string{
-			"SHOW app.tenant", "execute SQLX_S_1 (1);", "EXECUTE sqlx_s_1", "EXECUTE missing", "EXECUTE write", "EXPLAIN VERBOSE EXECUTE sqlx_s_1(1)",
+			"SHOW work_mem", "SHOW app.tenant",
+			"execute SQLX_S_1 (1);", "EXECUTE sqlx_s_1", "EXECUTE missing", "EXECUTE write", "EXPLAIN VERBOSE EXECUTE sqlx_s_1(1)",
 			"EXPLAIN (ANALYZE, TIMING off, SUMMARY off, BUFFERS off) EXECUTE sqlx_s_1(1)",
 			"BEGIN", "CREATE TEMP TABLE t (a) AS EXECUTE sqlx_s_1(2) WITH DATA", "TABLE t", "EXPLAIN CREATE TEMP TABLE u AS EXECUTE sqlx_s_1(2)",
 			"SELECT 1/0", "EXECUTE sqlx_s_1(1)", "ROLLBACK",
