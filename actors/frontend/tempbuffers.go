@@ -52,7 +52,7 @@ func (f *Frontend) movesForTempBuffers(p []byte) bool {
 // loneBegin returns the SQL of the client's BEGIN if the lease has sent nothing else, and otherwise nil.
 func (f *Frontend) loneBegin() []byte {
 	l := f.lease
-	sent, isKept := l.Journal.Request()
+	sent, isKept := l.Journal.Transaction()
 	if !isKept || len(sent) != l.BytesSent {
 		return nil
 	}

@@ -62,6 +62,11 @@ func (r *Request) IsRegular() bool { return r.IsComplete() && !r.isIrregular }
 // DependsOnHistory reports whether the request makes or closes a named statement, or uses the unnamed statement of an earlier request.
 func (r *Request) DependsOnHistory() bool { return r.dependsOnHistory }
 
+// RunsOrPrepares reports whether the request runs a statement that matches, or has the Parse of one.
+func (r *Request) RunsOrPrepares(matches func(Statement) bool) bool {
+	return slices.ContainsFunc(r.Statements, matches) || slices.ContainsFunc(r.parses, matches)
+}
+
 // IsOnePlainStatement reports whether the request is complete and runs one SELECT, INSERT, UPDATE, DELETE or the like.
 func (r *Request) IsOnePlainStatement() bool {
 	return r.IsComplete() && len(r.Statements) == 1 && r.Statements[0].Facts.Is(sqltext.Plain)

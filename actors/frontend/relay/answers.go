@@ -15,7 +15,6 @@ func (l *Lease) NoteSeen(seen *backend.Seen) {
 	if seen.Ready > 0 && l.Server.AtRest() {
 		l.writes.isUnanswered = false
 		l.stepwise.isUnanswered = false
-		l.MayHaveRun = false
 	}
 }
 
@@ -72,7 +71,7 @@ func (l *Lease) PassAnswers(answers conversation.Answers, seen *backend.Seen) co
 	}
 	l.NoteSessionAnswers(seen)
 	if seen.Ready > 0 && l.MayHaveRun {
-		l.MayHaveRun = l.nextRequestMayHaveRun(answers)
+		l.MayHaveRun = !l.Server.AtRest() && l.nextRequestMayHaveRun(answers)
 	}
 	return answers
 }

@@ -30,7 +30,7 @@ func (r *Pass) takeMessage() *pgerr.Error {
 			return e
 		}
 	}
-	if r.Route.IdleTransaction > 0 && !m.IsWhole() {
+	if !m.IsWhole() && r.Route.IdleTransaction > 0 {
 		r.flushBeforePieces()
 	}
 	if m.DescribesPortal() {

@@ -57,7 +57,7 @@ func (l *Lease) SetsTempBuffers(p []byte) bool {
 	sets := func(s request.Statement) bool { return s.Facts.Session.SetsTempBuffers(anyParameter) }
 	for len(p) > 0 {
 		next := l.ReadRequest(p)
-		if slices.ContainsFunc(next.Statements, sets) || slices.Contains(next.Reach(l.Knowledge().Catalog).Settings, sqltext.TempBuffers) {
+		if next.RunsOrPrepares(sets) || slices.Contains(next.Reach(l.Knowledge().Catalog).Settings, sqltext.TempBuffers) {
 			return true
 		}
 		if !next.IsComplete() {

@@ -44,6 +44,9 @@ func TestTempBuffersFollowTheirClient(t *testing.T) {
 		a.Does(t, "RESET temp_buffers")
 		a.Asks(t, "SHOW temp_buffers", "8MB")
 	}
+	hasBuffers(t, b, "8MB")
+	a.Says(t, "1", Parse("s", "SET temp_buffers = '16MB'"), Flush)
+	a.Says(t, "2 C[SET] Z[I]", Once("s")...)
 }
 
 func TestTempBuffersOfATransaction(t *testing.T) {
