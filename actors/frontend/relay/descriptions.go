@@ -20,11 +20,7 @@ func (r *Pass) rememberDescription(name []byte) {
 
 // recallDescription is called for a Bind, before the server is given its statement.
 func (r *Pass) recallDescription(m request.Message, name []byte) {
-	names := r.Session.Names
-	if !names.HasDescriptions() {
-		return
-	}
-	names.RecallDescription(r.Backend.Statements(), name, r.describesPortalOf(m))
+	r.Session.Names.RecallDescription(r.Backend.Statements(), name, r.describesPortalOf(m))
 }
 
 // LacksDescription reports whether a message binds a read whose rows the client may decode by a description that is no longer kept.

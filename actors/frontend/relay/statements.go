@@ -117,7 +117,9 @@ func (r *Pass) editBind(m request.Message) *pgerr.Error {
 		}
 		r.judgeExecuted(facts.Executes())
 	}
-	r.recallDescription(m, bind.Statement)
+	if names.HasDescriptions() {
+		r.recallDescription(m, bind.Statement)
+	}
 	switch {
 	case r.mayReadForeignSequenceValue():
 		return r.RefuseBind(m, pgerr.NumbersNotKept())
