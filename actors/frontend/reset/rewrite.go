@@ -9,6 +9,7 @@ import (
 	"fencepost/actors/frontend/client"
 	"fencepost/actors/frontend/relay"
 	"fencepost/internal/request"
+	"fencepost/internal/sqltext"
 	"fencepost/internal/state"
 	"fencepost/internal/wire"
 )
@@ -83,7 +84,7 @@ func (s *Redirection) rewrite(r *relay.Pass, m request.Message) []byte {
 
 func (s *Redirection) rewriteQuery(r *relay.Pass, sql []byte) []byte {
 	facts := r.Text.Facts
-	back := state.Home(sql, facts, r.Session.StartupSettings, true)
+	back := state.Home(sql, facts, settingsToRestore(r), true)
 	delete(s.statements, "") // a Query drops the unnamed statement
 	if name := facts.Deallocates(); name != "" {
 		s.redefine(r, name, nil)
@@ -116,7 +117,7 @@ func (s *Redirection) rewriteParse(r *relay.Pass, m request.Message) []byte {
 	if !wellFormed {
 		return nil
 	}
-	back := state.Home(parse.Text, r.Text.Facts, r.Session.StartupSettings, false)
+	back := state.Home(parse.Text, r.Text.Facts, settingsToRestore(r), false)
 	var atExecute *state.Return
 	if back.Text != nil || back.Behind != nil {
 		atExecute = &state.Return{Behind: back.Behind, Misspells: back.Misspells}
@@ -218,4 +219,15 @@ func (s *Redirection) waitsUntilQuiet(r *relay.Pass) bool {
 		r.FlushAndWait()
 	}
 	return r.Waits
+}
+
+// settingsToRestore are the startup settings that SET restores after the present text. After a temporary table, the server would refuse
+// another temp_buffers. DISCARD ALL lets the client leave its connection, so that value can wait for the next one.
+func settingsToRestore(r *relay.Pass) state.Settings {
+	session := r.Session
+	leavesConnection := r.Text.Facts.May(sqltext.Clears) && !session.InSessionMode
+	if !leavesConnection || session.Settings.TempBuffers() == session.StartupSettings.TempBuffers() {
+		return session.StartupSettings
+	}
+	return state.Settings{}.Beside(session.StartupSettings, func(name string) bool { return name == sqltext.TempBuffers })
 }

@@ -85,6 +85,9 @@ func TestTempBuffersAtTheLogin(t *testing.T) {
 		c.Does(t, "SET temp_buffers = '1MB'")
 		hasBuffers(t, c, "1MB")
 	})
+	c := MustLogin(t, l.Transaction(), "options", "-c temp_buffers=4MB")
+	c.Does(t, "SET temp_buffers = '2MB'", "CREATE TEMP TABLE t AS SELECT 1", "DISCARD ALL")
+	hasBuffers(t, c, "4MB")
 }
 
 func TestEqualTempBuffersShareAConnection(t *testing.T) {
