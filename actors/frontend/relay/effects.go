@@ -40,7 +40,10 @@ func (r *Pass) noteStatement(facts sqltext.Facts) {
 		r.warnOfResets()
 	}
 	r.noteConversions(facts, r.Reach.Does)
-	r.noteSequenceUse(facts, &r.Reach)
+	reachesSequence := r.Reach.Does&catalog.ReadsSequences != 0 || r.Reach.Sequence != 0
+	if reachesSequence || facts.May(sqltext.Sequences) {
+		r.noteSequenceUse(facts, &r.Reach)
+	}
 }
 
 // NoteEffects notes what a statement may do. shown is the report on its text, and may be nil.

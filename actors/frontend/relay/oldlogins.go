@@ -26,7 +26,13 @@ type loginChanges struct {
 // announceLoginChanges is called before a statement is sent. If the statement needs a database without sessions, as DROP DATABASE does,
 // Renew closes the pools' connections to it now. If it changes how logins begin, its subject is remembered until the transaction ends.
 func (l *Lease) announceLoginChanges(facts sqltext.Facts) {
-	if !facts.Is(sqltext.Vacates|sqltext.ChangesLogins) || facts.Session == nil || l.Deps.Renew == nil {
+	if facts.Is(sqltext.Vacates | sqltext.ChangesLogins) {
+		l.announceSubjects(facts)
+	}
+}
+
+func (l *Lease) announceSubjects(facts sqltext.Facts) {
+	if facts.Session == nil || l.Deps.Renew == nil {
 		return
 	}
 	if facts.May(sqltext.Hidden) { // This may be a DO block, whose command tag does not show what it has done.

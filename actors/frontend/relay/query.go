@@ -47,7 +47,9 @@ func (r *Pass) editQuery(m request.Message) *pgerr.Error {
 		}
 		return e
 	}
-	r.rewriteDeallocate(m)
+	if name := r.Text.Facts.Deallocates(); name != "" {
+		r.rewriteDeallocate(m, name)
+	}
 	return nil
 }
 
@@ -76,10 +78,9 @@ func (r *Pass) RefuseQuery(m request.Message, e *pgerr.Error) bool {
 
 // rewriteDeallocate deals with "DEALLOCATE name", which some drivers send to drop a statement that they have made with a Parse. The
 // server knows that statement under another name, and other clients may be using it.
-func (r *Pass) rewriteDeallocate(m request.Message) {
+func (r *Pass) rewriteDeallocate(m request.Message, name string) {
 	names, server := r.Session.Names, r.Server
-	name := r.Text.Facts.Deallocates()
-	if name == "" || names == nil || names.Len() == 0 {
+	if names == nil || names.Len() == 0 {
 		return
 	}
 	if !r.CanReplaceQuery() || r.nameIsUncertain() {
