@@ -34,6 +34,7 @@ var optionalSettings = map[string]string{
 	"session_isolation=always":     "auto",
 	"failover_enabled=false":       "true",
 	"track_queries=false":          "true",
+	congested:                      "0",
 }
 
 // features are the optional settings that add a mechanism. The others take one away or go around it, and so could hide its faults.
@@ -51,12 +52,14 @@ var combinations = [][]string{
 	{"server_reset_query_always"},
 	{"failover_enabled=false"},
 	{"track_queries=false"},
+	{congested},
 	nil,
 	features,
 	{"defer_begin", "prepare_unnamed"},
 	{"defer_begin", "resolve_commits"},
 	{"prepare_unnamed", "resolve_commits"},
 	slices.Concat(features, []string{"session_isolation=always", "server_reset_query_always"}),
+	slices.Concat(features, []string{congested}),
 	slices.Sorted(maps.Keys(optionalSettings)),
 }
 

@@ -81,6 +81,7 @@ type Outcome struct {
 	Readings   int         // messages that were answered as if their statement had been prepared later
 	Replays    int         // direct runs
 	Accepted   Tally       // the other documented differences
+	Congestion Congestion
 }
 
 // Compare runs a script on both twins. An error is one of the rig, not of Fencepost.
@@ -97,7 +98,7 @@ func (r *Rig) Compare(ctx context.Context, s Script) (Outcome, error) {
 func (r *Rig) explain(rec *record) (o Outcome, err error) {
 	defer try.Catch(&err)
 	how := explanation{readings: map[place]reading{}, reversed: map[event]bool{}}
-	o = Outcome{Steps: len(rec.Steps), Replays: 1}
+	o = Outcome{Steps: len(rec.Steps), Replays: 1, Congestion: rec.congestion}
 	best := try.Get(r.replay(rec, how))
 search:
 	for best.differs != nil {

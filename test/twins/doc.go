@@ -9,6 +9,7 @@
 //	differing.go  subjects that bring about a documented difference
 //	generate.go   a seed's script; batches.go: batches with all Parses in front
 //	parcels.go    writes that raise notices or change settings, and pipelines whose client reads slowly
+//	pings.go      empty requests, with which pools check a connection
 //	copy.go       COPY in both directions
 //	long.go       requests and answers of lengths around Fencepost's thresholds
 //	cuts.go       requests that arrive in pieces; relay.go: answers that do
@@ -19,6 +20,7 @@
 //	session.go    a client on top of soak/raw; ledger.go: what it has prepared, and what may have changed since
 //	reports.go    what is compared of its ParameterStatus messages
 //	through.go    the run through Fencepost, which is recorded
+//	congestion.go clients that keep the pool full during that run, so that its steps have to overtake
 //	locks.go      a client that watches that run for locks which no direct connection would hold
 //	direct.go     the run on connections of their own, which is held against the record
 //	compare.go    the search for a direct run that equals the record

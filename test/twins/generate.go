@@ -134,6 +134,7 @@ var usualMoves = []move{
 	{26, (*generator).run}, {8, (*generator).prepare}, {5, (*generator).pipeline}, {3, (*generator).fetch},
 	{4, (*generator).ask}, {3, (*generator).forget}, {10, (*generator).set}, {7, (*generator).block},
 	{12, (*generator).migrate}, {5, (*generator).leave}, {6, (*generator).parsesFirst}, {2, (*generator).repeatUnnamed},
+	{10, (*generator).ping},
 }
 
 func (g *generator) move() {
@@ -410,9 +411,22 @@ func (g *generator) block(c *guess) {
 	}
 }
 
+// beginnings are the ways in which drivers and people begin a transaction. The last two are syntax errors.
+var beginnings = []string{
+	"BEGIN", "begin", "BEGIN;", " Begin Work ", "BEGIN TRANSACTION", "START TRANSACTION", "/* app */ BEGIN -- now",
+	"BEGIN READ WRITE", "begin read write;", "START TRANSACTION READ WRITE", "BEGIN NOT DEFERRABLE",
+	"BEGIN ISOLATION LEVEL READ COMMITTED", "BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE",
+	"BEGIN ISOLATION LEVEL REPEATABLE READ", "begin isolation level repeatable read",
+	"START TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ WRITE", "BEGIN READ ONLY",
+	"BEGIN READ", "BEGIN READ WRITE,",
+}
+
+// characteristics shows whether the options of a BEGIN have reached the server.
+var characteristics = shows(`SELECT current_setting('transaction_isolation'), current_setting('transaction_read_only')`)
+
 func (g *generator) begin(c *guess) {
 	c.inBlock = true
-	texts, effect := []string{pick(g, append([]string{"BEGIN", "BEGIN", "BEGIN ISOLATION LEVEL REPEATABLE READ"}, g.beginnings...))}, Effect(0)
+	texts, effect := []string{pick(g, append([]string{"BEGIN", pick(g, beginnings), pick(g, beginnings)}, g.beginnings...))}, Effect(0)
 	if !g.calm && !g.oneIn(3) {
 		texts, effect = append(texts, g.setting(c)), sets
 	}
@@ -420,6 +434,12 @@ func (g *generator) begin(c *guess) {
 		texts = append(texts, "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
 	}
 	g.command(c, effect, texts...)
+	if g.oneIn(5) {
+		g.sendPing(c)
+	}
+	if g.oneIn(5) {
+		g.runStatement(c, characteristics)
+	}
 }
 
 // migrate runs DDL: through Fencepost or past it, as it is, inside of DO or inside of a function.

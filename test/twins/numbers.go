@@ -80,7 +80,7 @@ func (r *replay) numbersAreLost(i int, c *client) bool {
 // connection of the pool, unless the first has called nextval(): then the second is in time for lastval_wait.
 func (r *replay) numbersAreLostWithinStep(at place, c *client) bool {
 	followsTransaction := at.message > 0 && !c.holds()
-	if !followsTransaction || !r.readsNumbers() || r.Pool == 1 {
+	if !followsTransaction || !r.readsNumbers() || !r.hasSeveralConnections() {
 		return false
 	}
 	hasCalledNextval := slices.ContainsFunc(r.history, func(ran ranText) bool {
@@ -103,7 +103,7 @@ func (r *record) mayChangeConnection(i int) bool {
 	if who == outside || previous < 0 {
 		return false
 	}
-	if r.Pool > 1 || r.hasStandby || r.resetsAlways {
+	if r.hasSeveralConnections() || r.hasStandby || r.resetsAlways {
 		return true
 	}
 	if r.Steps[previous].Contested { // its rivals have had the connection since
@@ -111,7 +111,7 @@ func (r *record) mayChangeConnection(i int) bool {
 	}
 	// With defer_begin the transaction gets its server connection only at the client's next step.
 	last := i
-	if r.defersBegin && isPlainBegin(r.Steps[i]) {
+	if r.defersBegin && isBegin(r.Steps[i]) {
 		last = r.nextStepOf(who, i)
 	}
 	for _, step := range r.Steps[previous+1 : min(last+1, len(r.Steps))] {
@@ -123,7 +123,9 @@ func (r *record) mayChangeConnection(i int) bool {
 	return false
 }
 
-func isPlainBegin(step Step) bool { return len(step.Messages) > 0 && step.Messages[0].SQL == "BEGIN" }
+func isBegin(step Step) bool {
+	return len(step.Messages) > 0 && slices.Contains(beginnings, step.Messages[0].SQL)
+}
 
 // nextStepOf returns the index of a client's first step after step i, or the number of steps if there is none.
 func (r *record) nextStepOf(who, i int) int {

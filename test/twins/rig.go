@@ -32,6 +32,7 @@ type Rig struct {
 	console         *product.Console
 	through, direct *database
 	crowds          [maxPool + 1][]*client // for each pool as many clients as it has connections
+	jam             jam                    // of the present script
 	spoiled         bool                   // a run was broken off, so Fencepost may still have some of it
 	replayer        *client                // straight to the standby
 	levelled        int                    // blocks that level has begun on the standby
@@ -174,6 +175,7 @@ func (r *Rig) disperse() {
 // run alone as behind others.
 func (r *Rig) level(ctx context.Context, s Script) (err error) {
 	defer try.Catch(&err)
+	r.jam = jam{}
 	size := s.Pool
 	process := s.Process
 	process.WithoutCatalog = s.WithoutCatalog || slices.Contains(r.alwaysEnabled, withoutCatalog)
@@ -202,12 +204,16 @@ func (r *Rig) cutAnswers(seed uint64) {
 	}
 }
 
-// occupyingBegin takes a server connection at once. With defer_begin a plain BEGIN would not.
-const occupyingBegin = "BEGIN READ WRITE"
+// occupyingBegin takes a server connection at once. A BEGIN by itself might be deferred.
+const occupyingBegin = "BEGIN; SHOW port"
 
 // crowd has n clients that are in no script send a Query, one after the other.
 func (r *Rig) crowd(size, n int, sql string) error {
-	for _, c := range r.crowds[size][:n] {
+	return r.commandEach(r.crowds[size][:n], sql)
+}
+
+func (r *Rig) commandEach(clients []*client, sql string) error {
+	for _, c := range clients {
 		c.patience = r.Patience
 		if _, err := c.command(sql); err != nil {
 			return fmt.Errorf("take or free a connection of the pool: %w", err)
@@ -226,7 +232,7 @@ func (r *Rig) settle(ctx context.Context, size, clients, held int) error {
 	}
 	err := poll.Within(ctx, r.Patience, time.Millisecond, func() (_ bool, err error) {
 		pool, err = r.pool(ctx, size)
-		return count("cl_active") == size+clients && count("sv_active") <= held &&
+		return count("cl_active") == size+clients && count("sv_active") <= held+int(r.jam.taken.Load()) &&
 			count("cl_waiting")+count("sv_used")+count("sv_being_canceled")+count("sv_login") == 0, err
 	})
 	if err != nil {
@@ -237,7 +243,11 @@ func (r *Rig) settle(ctx context.Context, size, clients, held int) error {
 
 // pool is a row of SHOW POOLS.
 func (r *Rig) pool(ctx context.Context, size int) (product.Row, error) {
-	rows, err := r.console.Run(ctx, "SHOW POOLS")
+	return showPool(ctx, r.console, size)
+}
+
+func showPool(ctx context.Context, console *product.Console, size int) (product.Row, error) {
+	rows, err := console.Run(ctx, "SHOW POOLS")
 	for _, row := range rows {
 		if row["database"] == poolName(size) {
 			return row, nil

@@ -24,7 +24,13 @@ type record struct {
 	defersBegin     bool // Fencepost had defer_begin
 	preparesUnnamed bool // Fencepost had prepare_unnamed
 	resetsAlways    bool // Fencepost had server_reset_query_always
+	isCongested     bool // Fencepost had quick_pool_size
+
+	congestion Congestion
 }
+
+// hasSeveralConnections reports whether the pool can have more than one connection to the primary.
+func (r *record) hasSeveralConnections() bool { return r.Pool > 1 || r.isCongested }
 
 // recorder runs a script through Fencepost.
 type recorder struct {
@@ -44,12 +50,12 @@ func (r *Rig) record(ctx context.Context, s Script) (_ *record, err error) {
 	run.defersBegin = r.inForce["defer_begin"] == "true"
 	run.preparesUnnamed = r.inForce["prepare_unnamed"] == "true"
 	run.resetsAlways = r.inForce["server_reset_query_always"] == "true"
+	run.isCongested = r.inForce["quick_pool_size"] != "0"
 	r.cutAnswers(s.Seed + 1)
-	for _, step := range s.Steps {
-		if run.broken == nil && run.admits(step) {
-			run.Steps, run.seen = append(run.Steps, step), append(run.seen, nil)
-			run.broken = run.step(ctx, step)
-		}
+	if run.isCongested {
+		run.broken = run.playInJam(ctx, s.Steps)
+	} else {
+		run.broken = run.play(ctx, s.Steps, run.step)
 	}
 	r.cutAnswers(0)
 	try.To(r.resumeReplay())
@@ -63,6 +69,21 @@ func (r *Rig) record(ctx context.Context, s Script) (_ *record, err error) {
 		run.tables = try.Get(r.through.contents())
 	}
 	return &run.record, ctx.Err()
+}
+
+// play records the steps that it admits, up to the first that has no end.
+func (r *recorder) play(ctx context.Context, steps []Step, run func(context.Context, Step) error) error {
+	for _, step := range steps {
+		if !r.admits(step) {
+			continue
+		}
+		r.Steps = append(r.Steps, step)
+		r.seen = append(r.seen, nil)
+		if err := run(ctx, step); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // holders counts the clients in transactions, all but one, and says whether one of them has run DDL there.
@@ -126,7 +147,8 @@ func (r *recorder) step(ctx context.Context, step Step) (err error) {
 	}
 	// Which connection the next client gets must not depend on how long this one is looked after. If there is no other, that
 	// client may as well come meanwhile.
-	if step.Leave != stays || r.Pool > 1 && step.Client != outside && !c.holds() && c.touched&^stores != 0 {
+	isLookedAfter := step.Client != outside && !c.holds() && c.touched&^stores != 0
+	if step.Leave != stays || isLookedAfter && r.hasSeveralConnections() {
 		try.To(r.rest(ctx))
 	}
 	if step.Client != outside && c.touched&(stores|alters) != 0 {

@@ -129,6 +129,7 @@ func run(t *testing.T, version string, first uint64, n int, hasStandby func(seed
 		}
 		sum.Steps, sum.Readings, sum.Replays = sum.Steps+o.Steps, sum.Readings+o.Readings, sum.Replays+o.Replays
 		sum.Accepted.Add(o.Accepted)
+		sum.Congestion.Add(o.Congestion)
 		if o.Difference != nil {
 			short, err := r.Shrink(t.Context(), o.Difference, *shrink)
 			t.Errorf("%s, shortened:\n%s", which, short)
@@ -144,8 +145,23 @@ func run(t *testing.T, version string, first uint64, n int, hasStandby func(seed
 		}
 	}
 	fmt.Fprintf(t.Output(), "other documented differences:\n%s", sum.Accepted)
+	checkCongestion(t, sum.Congestion)
 	if readingScripts > 0 && failed == 0 {
 		checkShare(t, rigs[true], readingScripts)
+	}
+}
+
+// checkCongestion makes sure that the twins have not been equal for lack of congestion. A few scripts may have no ping in a jam.
+func checkCongestion(t *testing.T, c Congestion) {
+	fmt.Fprintln(t.Output(), c)
+	if c.Scripts < 10 {
+		return
+	}
+	if c.Overtook == 0 {
+		t.Error("no request has overtaken")
+	}
+	if c.Pings == 0 {
+		t.Error("no ping was answered without a server connection")
 	}
 }
 
