@@ -86,7 +86,7 @@ func (r *recorder) stepInJam(ctx context.Context, step Step) (err error) {
 	}
 	step.Crowded = false
 	c := r.clients[step.Client]
-	isIdle := c != nil && !c.holds()
+	isIdle := c != nil && !c.mayKeepConnection()
 	if !step.IsPing || !isIdle {
 		return r.watchedStep(ctx, step)
 	}

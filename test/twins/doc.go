@@ -6,6 +6,8 @@
 //	code.go       subjects with triggers, policies, defaults, sequences and functions that touch the session
 //	numbers.go    currval() and lastval() in a later statement than nextval()
 //	roles.go      roles that are renamed, replaced and revoked
+//	pins.go       pins that DISCARD ALL ends, and temp_buffers
+//	execute.go    SQL's EXECUTE of a statement that a Parse has made
 //	differing.go  subjects that bring about a documented difference
 //	generate.go   a seed's script; batches.go: batches with all Parses in front
 //	parcels.go    writes that raise notices or change settings, and pipelines whose client reads slowly

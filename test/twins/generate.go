@@ -14,6 +14,8 @@ func Generate(seed uint64) Script {
 		g.subjects = []*subject{pick(g, differingSubjects)}
 	} else if seed%seedsPerRoleScript == 0 {
 		g.subjects = []*subject{&roleDDL}
+	} else if g.oneIn(8) {
+		g.subjects = []*subject{pick(g, []*subject{&pinning, &executions})}
 	}
 	g.generate(seed)
 	if seed%seedsPerParcelScript == 1 {

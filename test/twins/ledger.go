@@ -7,11 +7,12 @@ import (
 
 // ledger is what a session has, as far as its messages and their answers show.
 type ledger struct {
-	statements map[string]*prepared
-	status     byte   // of the last ReadyForQuery
-	midBatch   bool   // messages have followed it
-	pending    Effect // of all that the present transaction has begun to run
-	touched    Effect // of the transactions that the present step has been part of
+	statements  map[string]*prepared
+	status      byte   // of the last ReadyForQuery
+	midBatch    bool   // messages have followed it
+	pending     Effect // of all that the present transaction has begun to run
+	touched     Effect // of the transactions that the present step has been part of
+	mayBePinned bool
 
 	portals     map[string]string // the text of each portal's statement
 	transaction []string          // the texts that the present transaction has begun to run
@@ -44,6 +45,9 @@ func (l *ledger) textOf(m Message) string {
 // holds reports whether the session is in a transaction, and so needs its server connection and may have locks.
 func (l *ledger) holds() bool { return l.status != 'I' || l.midBatch }
 
+// mayKeepConnection reports whether the session has a reason to keep its server connection.
+func (l *ledger) mayKeepConnection() bool { return l.holds() || l.mayBePinned }
+
 // effect is what a message may set off.
 func (l *ledger) effect(m Message) Effect {
 	if s := l.statements[m.Name]; s != nil && m.Kind == bind {
@@ -62,6 +66,12 @@ func (l *ledger) note(step int, m Message, a answer) {
 		l.pending |= l.effect(m)
 	}
 	l.touched |= l.pending
+	if l.effect(m)&pins != 0 {
+		l.mayBePinned = true
+	}
+	if slices.Contains(a.tags, "DISCARD ALL") {
+		l.mayBePinned = false
+	}
 	switch m.Kind {
 	case bind:
 		l.portals[m.Portal] = l.textOf(m)

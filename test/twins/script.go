@@ -87,6 +87,7 @@ const (
 	sets                      // changes settings
 	alters                    // changes the catalog
 	calls                     // runs code of the user's, behind which Fencepost asks the server what it left
+	pins                      // keeps its client on the server connection until DISCARD ALL
 )
 
 // Message is a message of the protocol.

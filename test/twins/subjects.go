@@ -60,6 +60,7 @@ const (
 	optionsLogin
 	parametersLogin
 	compactListLogin
+	tempBuffersLogin
 	roleLogin // Its role exists only during a script, so it must be the last.
 )
 
@@ -90,6 +91,7 @@ var (
 		optionsLogin:     {"options": "-c search_path=common,\\ own -c work_mem=" + loginWorkMem},
 		parametersLogin:  {"DateStyle": "ISO, DMY", "TimeZone": "Europe/Rome", "application_name": "twin", "options": "-c app.tenant=home"},
 		compactListLogin: {"options": "-c search_path=" + compactList},
+		tempBuffersLogin: {"options": "-c temp_buffers=4MB"},
 		roleLogin:        {"options": "-c role=red"},
 	}
 	usualLogins = []int{plainLogin, optionsLogin, parametersLogin}

@@ -86,10 +86,10 @@ func (r *recorder) play(ctx context.Context, steps []Step, run func(context.Cont
 	return nil
 }
 
-// holders counts the clients in transactions, all but one, and says whether one of them has run DDL there.
+// holders counts the clients that are pinned or in transactions, all but one, and says whether one of them has uncommitted DDL.
 func holders(clients map[int]*client, but int) (n int, altering bool) {
 	for i, c := range clients {
-		if i != but && c.holds() {
+		if i != but && c.mayKeepConnection() {
 			n++
 			altering = altering || c.pending&alters != 0
 		}
