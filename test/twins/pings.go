@@ -14,7 +14,7 @@ func (g *generator) ping(c *guess) {
 	case 0: // Its answer must not pass that of an earlier request.
 		g.send(c, slices.Concat(g.use(c), []Message{{Kind: syncs}}, g.pingRequest(c))...)
 	case 1:
-		g.batch(c, slices.Concat(g.pingRequest(c), g.use(c))...)
+		g.markAsPing(g.send(c, slices.Concat(g.pingRequest(c), g.use(c), []Message{{Kind: syncs}})...))
 	case 2:
 		g.batch(c, slices.Concat(g.use(c), g.emptyStatement(c), g.use(c))...)
 	case 3: // It ends a batch that is open, and so commits it.
@@ -25,6 +25,9 @@ func (g *generator) ping(c *guess) {
 		rebind := g.bindTo(c, "", "")
 		g.sendPing(c)
 		g.batch(c, rebind, Message{Kind: execute})
+	case 5: // asyncpg awaits the description before it binds.
+		g.markAsPing(g.send(c, append(g.parseStatement(c, pingName, shows(";")), Message{Kind: flush})...))
+		g.markAsPing(g.send(c, Message{Kind: bind, Name: pingName}, Message{Kind: execute}, Message{Kind: syncs}))
 	default:
 		for range 1 + g.IntN(3) {
 			g.sendPing(c)
@@ -32,7 +35,12 @@ func (g *generator) ping(c *guess) {
 	}
 }
 
-func (g *generator) sendPing(c *guess) { g.send(c, g.pingRequest(c)...).IsPing = true }
+func (g *generator) sendPing(c *guess) { g.markAsPing(g.send(c, g.pingRequest(c)...)) }
+
+func (g *generator) markAsPing(step *Step) {
+	step.BeginsWithPing = true
+	step.Crowded = !g.oneIn(3)
+}
 
 // pingRequest is a whole request that runs nothing.
 func (g *generator) pingRequest(c *guess) []Message {

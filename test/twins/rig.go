@@ -31,7 +31,7 @@ type Rig struct {
 	fencepost       *product.Fencepost
 	console         *product.Console
 	through, direct *database
-	crowds          [maxPool + 1][]*client // for each pool as many clients as it has connections
+	crowds          [maxPool + 1][]*client // for each pool as many clients as it has connections, and one for quick_pool_size
 	jam             jam                    // of the present script
 	spoiled         bool                   // a run was broken off, so Fencepost may still have some of it
 	replayer        *client                // straight to the standby
@@ -151,7 +151,7 @@ func (r *Rig) restart(ctx context.Context, process Process) (err error) {
 		for _, startup := range startups[:roleLogin] {
 			try.Get(login(r.fencepost.Addr, poolName(size), startup, time.Minute)).conn.Close()
 		}
-		for range size {
+		for range size + 1 {
 			r.crowds[size] = append(r.crowds[size], try.Get(login(r.fencepost.Addr, poolName(size), nil, time.Minute)))
 		}
 	}
@@ -232,11 +232,11 @@ func (r *Rig) settle(ctx context.Context, size, clients, held int) error {
 	}
 	err := poll.Within(ctx, r.Patience, time.Millisecond, func() (_ bool, err error) {
 		pool, err = r.pool(ctx, size)
-		return count("cl_active") == size+clients && count("sv_active") <= held+int(r.jam.taken.Load()) &&
+		return count("cl_active") == len(r.crowds[size])+clients && count("sv_active") <= held+int(r.jam.taken.Load()) &&
 			count("cl_waiting")+count("sv_used")+count("sv_being_canceled")+count("sv_login") == 0, err
 	})
 	if err != nil {
-		return fmt.Errorf("the pool does not come to rest with %d clients, %d of them in transactions: %v: %w", size+clients, held, pool, err)
+		return fmt.Errorf("the pool does not come to rest with %d clients, %d of them in transactions: %v: %w", len(r.crowds[size])+clients, held, pool, err)
 	}
 	return nil
 }

@@ -30,8 +30,8 @@ type Step struct {
 	Crowded  bool    // no server connection is free until the step has been sent
 	Leave    Leaving // what follows the messages in the same write
 
-	// IsPing says that the messages are one request that runs nothing.
-	IsPing bool
+	// BeginsWithPing says that the first request runs nothing. If such a step is Crowded, the pool stays full while Fencepost answers that.
+	BeginsWithPing bool
 	// Contested is for two Queries. The second is sent when the first is answered, within lastval_wait, and other clients
 	// ask for every server connection between the two.
 	Contested bool

@@ -55,7 +55,7 @@ func (r *Rig) record(ctx context.Context, s Script) (_ *record, err error) {
 	if run.isCongested {
 		run.broken = run.playInJam(ctx, s.Steps)
 	} else {
-		run.broken = run.play(ctx, s.Steps, run.step)
+		run.broken = run.play(ctx, s.Steps, run.stepInFreePool)
 	}
 	r.cutAnswers(0)
 	try.To(r.resumeReplay())
@@ -219,7 +219,7 @@ func closeWhenAsleep(c *client) error {
 // the first, the rivals get it.
 func (r *recorder) contest(ctx context.Context, c *client, first, second Message) (answers []answer, err error) {
 	defer try.Catch(&err)
-	rivals := r.crowds[r.Pool]
+	rivals := r.crowds[r.Pool][:r.Pool]
 	visit := []Message{{Kind: query, SQL: occupyingBegin + "; COMMIT"}}
 
 	try.To(r.rest(ctx)) // Otherwise the previous client, if it is still being inspected, could begin a long hold.

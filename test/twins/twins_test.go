@@ -161,7 +161,7 @@ func checkCongestion(t *testing.T, c Congestion) {
 		t.Error("no request has overtaken")
 	}
 	if c.Pings == 0 {
-		t.Error("no ping was answered without a server connection")
+		t.Error("no ping was answered without a connection of the pool")
 	}
 }
 
