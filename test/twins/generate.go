@@ -61,6 +61,10 @@ func (g *generator) generate(seed uint64) {
 	for range g.IntN(2*g.script.Pool) + 1 {
 		g.run(g.next())
 	}
+	if slices.Contains(g.script.Enabled, congested) { // Later pings may come after the last jam.
+		g.sendPing(g.present[0])
+		g.moves = append(g.moves, move{10, (*generator).ping})
+	}
 	for n := 15 + g.IntN(20); len(g.script.Steps) < n; {
 		if g.move(); g.rereads && g.oneIn(4) {
 			g.reread()

@@ -10,7 +10,7 @@ const countAdvisoryLocks = `SELECT count(*) FROM pg_locks WHERE locktype = 'advi
 
 var allPins = []pin{
 	{`CREATE TEMP TABLE notes AS SELECT 7 AS n`, `SELECT sum(n) FROM notes`},
-	{`SELECT setseed(0.25)`, `SELECT random()`},
+	{`SELECT setseed(0.25)`, `SELECT random() = CASE setseed(0.25)::text WHEN '' THEN random() END`},
 	{`PREPARE mine AS SELECT 8`, `EXECUTE mine`},
 	{`DECLARE kept CURSOR WITH HOLD FOR SELECT generate_series(1, 9)`, `FETCH kept`},
 	{`SELECT pg_advisory_lock_shared(1)`, countAdvisoryLocks},
@@ -41,7 +41,7 @@ func (g *generator) pinAndDiscard(c *guess) {
 		g.sendPing(c)
 	}
 	g.runStatement(g.next(), readPinnedState)
-	g.send(c, g.asQuery(c, shows(p.shows)))
+	g.send(c, g.asQuery(c, statement{sql: p.shows, effect: sets | pins}))
 	g.command(c, sets, "DISCARD ALL")
 	clear(c.prepared)
 	g.runStatement(g.next(), readPinnedState)
