@@ -47,8 +47,8 @@ func (g *generator) pinAndDiscard(c *guess) {
 	g.runStatement(g.next(), readPinnedState)
 }
 
-// setTempBuffers has a new client set it after another's temporary table. It comes first in the session, as in a pool's initial SQL,
-// because a later one may fail (docs/session-state.md).
+// setTempBuffers has a new client set it after another's temporary table. It keeps within the limits in docs/session-state.md: the SET
+// comes first, overrides no value from the login, and follows a BEGIN only if the requests are short and whole.
 func (g *generator) setTempBuffers(c *guess) {
 	if c.inBlock {
 		return
@@ -56,8 +56,13 @@ func (g *generator) setTempBuffers(c *guess) {
 	const useTempBuffers = `CREATE TEMP TABLE brief ON COMMIT DROP AS SELECT 1`
 	g.command(c, sets, useTempBuffers)
 	c = g.newClient()
+	g.script.Logins[c.client] = plainLogin
 	set := "SET temp_buffers = " + pick(g, []string{"'2MB'", "'16MB'", "500"})
-	g.command(c, sets, pick(g, [][]string{{set}, {set}, {"BEGIN", set, "COMMIT"}})...)
+	texts := []string{set}
+	if g.oneIn(3) && !g.script.CutsRequests && !g.isLong {
+		texts = []string{"BEGIN", set, "COMMIT"}
+	}
+	g.command(c, sets, texts...)
 	if g.oneIn(2) {
 		g.command(c, sets, useTempBuffers)
 	}
