@@ -7,7 +7,8 @@ import (
 )
 
 // This file applies idle_transaction_timeout to a client that stops in the middle of a request. Its transaction is open and has its
-// locks, but the server still owes answers, just as during a slow statement.
+// locks, but the server still owes answers, just as during a slow statement. A COPY that waits for its data is a running statement, as it
+// is for PostgreSQL and PgBouncer.
 
 // maxSilenceBeforeFlush bounds how much later than its timeout a client is ended whose answers the server has kept back.
 const maxSilenceBeforeFlush = time.Second
@@ -28,8 +29,10 @@ func (f *Frontend) isSilentForTooLong() bool {
 	if limit == 0 {
 		return false
 	}
-	isAwaited := f.serverOnlyWaits() || l.Server.CopyingIn()
-	isClientsTurn := f.canReadClient() && (isAwaited || f.serverMayKeepAnswersBack())
+	isAwaited := f.serverOnlyWaits()
+	mayBeAwaited := isAwaited || f.serverMayKeepAnswersBack()
+	hasTransaction := l.InTransaction() || l.Server.NeedsSync() // The first part of a Query opens none.
+	isClientsTurn := hasTransaction && mayBeAwaited && f.canReadClient()
 	hasChanged := l.silence.bytesSent != l.BytesSent || l.silence.isAwaited != isAwaited
 	if !isClientsTurn || hasChanged || l.silence.since == 0 {
 		l.silence = silence{since: f.Now(), bytesSent: l.BytesSent, isAwaited: isAwaited}

@@ -3,16 +3,14 @@ package recovery
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"fencepost/soak/rig/poll"
 	. "fencepost/test/e2e"
 )
 
-// sendCut sends the messages without their last bytes.
-func sendCut(t *testing.T, c *Raw, missing int, messages []pgproto3.FrontendMessage) {
+// sendCut sends the messages without their last bytes, which it returns.
+func sendCut(t *testing.T, c *Raw, missing int, messages []pgproto3.FrontendMessage) []byte {
 	var out []byte
 	for _, m := range messages {
 		var err error
@@ -20,6 +18,7 @@ func sendCut(t *testing.T, c *Raw, missing int, messages []pgproto3.FrontendMess
 		Must(t, err)
 	}
 	Must(t, c.Write(out[:len(out)-missing]))
+	return out[len(out)-missing:]
 }
 
 func TestLossOfARequestThatRanNothing(t *testing.T) {
@@ -73,13 +72,9 @@ func TestSilenceInsideARequestIsIdle(t *testing.T) {
 		"half an Execute":    {Script(parse, bind, execute), 2},
 		"half a second Bind": {Script(parse, bind, execute, bind), 4},
 		"half a Sync":        {Script(parse, bind, execute, Sync), 2},
-		"COPY":               {Script(Run("COPY w FROM STDIN"), CopyData("a\n")), 0},
 	} {
 		for _, at := range []Place{l.Transaction(), l.Session()} {
 			client := MustLogin(t, at)
-			if name == "COPY" {
-				client.Does(t, "BEGIN")
-			}
 			sendCut(t, client, c.missing, c.send)
 			checks = append(checks, func() {
 				got, err := client.Answers(-1)
@@ -98,18 +93,50 @@ func TestSilenceInsideARequestIsIdle(t *testing.T) {
 
 func TestWorkInsideARequestIsNotIdle(t *testing.T) {
 	t.Parallel()
-	l := NewLab(t, "", `idle_transaction_timeout = "3s"`)
+	l := NewLab(t, "", `idle_transaction_timeout = "1h"`)
 	l.SQL("CREATE TABLE w (a text)", "CREATE TABLE locked ()", "GRANT ALL ON w, locked TO PUBLIC")
 	locker := MustLogin(t, l.Direct())
 	locker.Does(t, "BEGIN", "LOCK locked")
-	parsing, running, copying := MustLogin(t, l.Transaction()), MustLogin(t, l.Transaction()), MustLogin(t, l.Transaction())
-	Must(t, parsing.Send(Parse("", "TABLE locked")))
-	sendCut(t, running, 1, Script(Run("DO 'BEGIN PERFORM FROM locked; END'"), Bind("", "")))
-	Must(t, copying.Hold(Conversation{Says("COPY w FROM STDIN", "G")}))
-	Same(t, "the COPY goes on", poll.Stays(5*time.Second, func() bool { return copying.Send(CopyData("a")) == nil }), true)
-	copying.Says(t, "C[COPY 1] Z[I]", CopyDone)
+	const copyIn, copied = "COPY w FROM STDIN", "C[COPY 1] Z[I]"
+	blocked := Run("DO 'BEGIN PERFORM FROM locked; END'")
+	var checks []func()
+	for name, c := range map[string]struct {
+		send []pgproto3.FrontendMessage
+		// late is how many of the last bytes are sent after the pause. Sync and CopyDone have five each.
+		late int
+		want string
+	}{
+		"a blocked Parse":       {Script(Parse("", "TABLE locked"), Sync), 5, "1 Z[I]"},
+		"a blocked Execute":     {Script(blocked, Sync), 5, "C[DO] Z[I]"},
+		"half a Bind after it":  {Script(blocked, Bind("", ""), Sync), 6, "C[DO] 2 Z[I]"},
+		"an unread result":      {Script(Run("SELECT repeat('x', 1 << 20) FROM generate_series(1, 32)"), Sync), 5, "C[SELECT 32] Z[I]"},
+		"half a Query":          {Script(Query(LongSelect(1, 2<<20))), 5, "C[SELECT 1] Z[I]"},
+		"COPY":                  {Script(Query(copyIn), CopyData("a"), CopyDone), 5, copied},
+		"COPY in a transaction": {Script(Query("BEGIN;"+copyIn), CopyData("a"), CopyDone), 5, "C[COPY 1] Z[T]"},
+		"COPY by Execute":       {Script(Run(copyIn), CopyData("a"), CopyDone, Sync), 10, copied},
+		"half a CopyData":       {Script(Run(copyIn), CopyData("abc"), CopyDone, Sync), 12, copied},
+	} {
+		for _, at := range []Place{l.Transaction(), l.Session()} {
+			client := MustLogin(t, at)
+			rest := sendCut(t, client, c.late, c.send)
+			checks = append(checks, func() {
+				Should(t, client.Write(rest), name, at.Name)
+				got, err := client.Answers(1)
+				Should(t, err, name, at.Name)
+				if !strings.HasSuffix(got, c.want) {
+					t.Errorf("%s, %s: got %s, want it to end with %s", name, at.Name, Short(got), c.want)
+				}
+			})
+		}
+	}
+	l.Set(`idle_transaction_timeout = "200ms"`)
+	// Clients that fall silent later are ended meanwhile, so the others have paused for long enough.
+	for range 2 {
+		MustLogin(t, l.Transaction()).Says(t, "1 E[25P03] EOF", Parse("", "TABLE w"))
+	}
+	l.Set(`idle_transaction_timeout = "1h"`)
 	locker.Does(t, "COMMIT")
-	parsing.Says(t, "1 Z[I]", Sync)
-	Must(t, running.Write([]byte{0}))
-	running.Says(t, "1 2 C[DO] 2 Z[I]", Sync)
+	for _, check := range checks {
+		check()
+	}
 }
