@@ -20,7 +20,7 @@ import (
 func (f *Frontend) prepare() {
 	l := f.lease
 	if l.HasForeignTempBuffers() && f.needsOtherTempBuffers() {
-		f.retry(unfitConnection, pool.Broken)
+		f.replaceIfTempBuffersAreFixed()
 		return
 	}
 	if f.Route.Failover.ResolvesCommits {

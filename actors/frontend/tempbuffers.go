@@ -5,10 +5,12 @@ import (
 
 	"fencepost/actors/frontend/phase"
 	"fencepost/actors/frontend/relay"
+	"fencepost/actors/frontend/shared"
 	"fencepost/actors/frontend/standby"
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/sqltext"
+	"fencepost/internal/state"
 	"fencepost/internal/wire"
 )
 
@@ -17,6 +19,23 @@ import (
 // needsOtherTempBuffers is called at the grant of such a connection. A login finds out by trying, and a standby has no temporary tables.
 func (f *Frontend) needsOtherTempBuffers() bool {
 	return f.startup == nil && f.lease.standby == nil && f.lease.NeedsOtherTempBuffers(f.Conn.Stashed())
+}
+
+// replaceIfTempBuffersAreFixed goes on with this connection or another. In session mode, any call of a function is suspected of a
+// temporary table, so the server is asked first.
+func (f *Frontend) replaceIfTempBuffersAreFixed() {
+	if f.Mode != shared.Session {
+		f.retry(unfitConnection, pool.Broken)
+		return
+	}
+	f.ask(relay.OwnSQL(relay.BeforeRequest, state.TryTempBuffers), func(f *Frontend, answers []byte) {
+		if relay.FirstError(answers) != nil {
+			f.retry(unfitConnection, pool.Broken)
+			return
+		}
+		f.lease.Backend.TempBuffers().MayBeFixed = false
+		f.prepare()
+	})
 }
 
 // mayGetTempBuffersElsewhere takes the error, if any, from giving a connection the client's settings. If a new connection refuses

@@ -20,8 +20,9 @@ var (
 		only include stdin stdout exists nothing escape ordinality columns passing do update insert delete operator`)
 	// special are built-in functions that do leave something, or may.
 	special = map[string]Does{
-		"setseed": Sticks, "pg_backup_start": Sticks, "pg_start_backup": Sticks, "pg_replication_origin_session_setup": Sticks,
-		"pg_advisory_lock": Keeps | Leaves, "pg_advisory_lock_shared": Keeps | Leaves,
+		"setseed": Sticks, "pg_backup_start": Sticks | Lasts, "pg_start_backup": Sticks | Lasts,
+		"pg_replication_origin_session_setup": Sticks | Lasts,
+		"pg_advisory_lock":                    Keeps | Leaves, "pg_advisory_lock_shared": Keeps | Leaves,
 		"pg_try_advisory_lock": Keeps | Leaves, "pg_try_advisory_lock_shared": Keeps | Leaves,
 		"pg_advisory_unlock": Frees, "pg_advisory_unlock_shared": Frees, "pg_advisory_unlock_all": Frees,
 		"currval": Sequences, "lastval": Sequences,

@@ -17,7 +17,7 @@ const (
 	Frees                         // removes such things
 	Listens                       // LISTEN, UNLISTEN: Report.Channels
 	Hidden                        // runs what cannot be seen here
-	Sticks                        // does what cannot be asked for, nor undone but by closing the connection
+	Sticks                        // leaves state that no query shows
 	Sequences                     // asks for the last value that this session had of a sequence
 	Leaves                        // plainly Keeps something beyond its transaction, if it succeeds
 	Reinterprets                  // changes how the server reads later texts, by settings or definitions, perhaps only until the transaction ends
@@ -27,6 +27,7 @@ const (
 	Prepares                      // SQL's PREPARE
 	SetsUnread                    // is TooLong, and may be a LOAD or a SET for the session
 	SizesBuffers                  // sets TempBuffers, perhaps only until the transaction ends
+	Lasts                         // Sticks, and only the end of the connection removes that state
 )
 
 // Report is what a text may do to its session. It is not changed any more.

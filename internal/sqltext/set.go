@@ -282,7 +282,7 @@ func (r *reader) code(body []byte, deeper bool) {
 		case t.Sign == '(' && in.Spells(last, cancelBackend, terminateBackend): // They are as harmless as those in callable.
 		case t.Sign == '(' && last.IsName() && !in.among(last, callable):
 			name := in.Identifier(last)
-			r.Does |= special[name] & Sticks
+			r.Does |= special[name] & (Sticks | Lasts)
 			r.Functions = Note(r.Functions, name)
 		case t.Class == String && deeper:
 			r.code(in.AppendValue(nil, t), false)

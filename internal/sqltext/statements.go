@@ -45,7 +45,7 @@ func (r *reader) statement(head Token, defines bool) {
 		return
 	case r.Is(head, "declare", "prepare"): // WITH HOLD is looked for below
 	case r.Is(head, "load"):
-		r.Does |= Sticks
+		r.Does |= Sticks | Lasts
 	case r.Is(head, "do"):
 		r.Does |= Hidden | Keeps
 		for t := r.next(); !t.Ends(); t = r.next() {

@@ -135,7 +135,7 @@ func (c *Changes) AddToLongQuery(piece []byte) {
 // Answered notes answers of the server. set: one was the tag of a SET, which may be one whose name is unknown. all: no more are owed.
 func (c *Changes) Answered(set, all bool) {
 	if set && c.May(sqltext.SetsUnread) {
-		c.note(sqltext.Sticks)
+		c.note(sqltext.Sticks | sqltext.Lasts)
 	}
 	if all && !c.discards.haveSucceeded() {
 		c.discards = discards{}

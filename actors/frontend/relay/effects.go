@@ -98,6 +98,16 @@ func (l *Lease) noteTextInSessionMode(facts sqltext.Facts) {
 		l.tempBuffers.isResized = true
 	}
 	if facts.May(sqltext.Sticks) {
+		l.noteHiddenState(facts.May(sqltext.Lasts))
+	}
+}
+
+// noteHiddenState notes what DISCARD ALL would leave of a statement that Sticks. Of the settings, whose names may be unknown, those are
+// the seed and temp_buffers.
+func (l *Lease) noteHiddenState(lasts bool) {
+	l.Leftovers.Residue |= backend.RandomSeed
+	l.tempBuffers.isResized = true
+	if lasts {
 		l.Leftovers.Residue |= backend.Irremovable
 	}
 }
@@ -132,6 +142,9 @@ func asDoings(effects catalog.Effects) (does sqltext.Does) {
 	}
 	if effects&(catalog.SetsComputed|catalog.Sticks) != 0 {
 		does |= sqltext.Sticks
+	}
+	if effects&catalog.Sticks != 0 {
+		does |= sqltext.Lasts
 	}
 	return does
 }

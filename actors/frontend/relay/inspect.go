@@ -194,7 +194,7 @@ func (l *Lease) ReadInspection(answers []byte) {
 		l.Leftovers.Residue |= backend.RemoteSessions
 	}
 	if catalog.CallsStick(changes.Functions(), answer.Sources) {
-		changes.Add(&sqltext.Report{Does: sqltext.Sticks}, nil)
+		changes.Add(&sqltext.Report{Does: sqltext.Sticks | sqltext.Lasts}, nil)
 	}
 	l.learn(&answer)
 }
@@ -204,9 +204,15 @@ func (l *Lease) learn(answer *state.Answer) {
 	b, session, statements := l.Backend, l.Session, l.Backend.Statements()
 	isReported := l.Deps.Names.Reported(b.Params())
 	kept := session.Changes.After(session.Kept(), session.Changes.Asked, answer, isReported)
+	if session.Changes.May(sqltext.Sticks) {
+		l.noteHiddenState(session.Changes.May(sqltext.Lasts))
+	}
 	if wasFixed := session.Pins&state.Fixed != 0 || session.Changes.May(sqltext.Sticks); wasFixed && kept.Pins&state.Fixed == 0 {
-		// DISCARD ALL has ended the pin, but the server process still has its seed, its libraries and the like.
-		b.SuspectResidue(backend.Irremovable)
+		// DISCARD ALL has ended the pin. What it has left, such as a dblink connection, must not linger in the pool. And the next client
+		// would miss what a login trigger had created.
+		if l.Leftovers.Residue.Has(backend.Irremovable) || b.Login().Triggered.Pins {
+			b.SuspectResidue(backend.Irremovable)
+		}
 		if hasOtherUser := b.Reports().As(b.Began().Reports, backend.SessionUser) != b.Reports(); hasOtherUser {
 			kept.Pins |= state.Fixed
 		}

@@ -121,6 +121,7 @@ func (s *site) tour() {
 	s.awaitSQL(role.AuroraCheck, role.ProbeQuery)
 	s.tourLogins()
 	s.tourSessions()
+	s.tourTempBuffers()
 	s.tourChannels()
 	s.tourStandby()
 	s.tourCancel()
@@ -205,6 +206,14 @@ func (s *site) block(c *Raw, sql string) (release func()) {
 	Must(s.T, c.Send(Query(sql)))
 	s.Eventually(1, "wait_event = 'relation'")
 	return func() { s.SQL("ROLLBACK PREPARED 'blocker'") }
+}
+
+func (s *site) tourTempBuffers() {
+	s.repeatUntil(state.TryTempBuffers, func() {
+		c := MustLogin(s.T, s.Session())
+		defer c.Terminate()
+		c.Does(s.T, "SET temp_buffers = '16MB'", "DO 'BEGIN END'")
+	})
 }
 
 func (s *site) tourCancel() {

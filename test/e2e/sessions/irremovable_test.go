@@ -123,6 +123,11 @@ func TestDiscardAllEndsEveryPin(t *testing.T) {
 		a.Asks(t, "SHOW work_mem", "2MB")
 	}
 
+	// What lasts is remembered among pins that would cost no connection.
+	const computed = "SELECT set_config('app.' || 'x', '1', false)"
+	a.Does(t, computed, "LOAD 'auto_explain'", computed, "DISCARD ALL")
+	b.Asks(t, isClean, "t")
+
 	// Neither an earlier DISCARD ALL nor one that fails takes a seed away.
 	succeeds(t, b, 2, Query("DISCARD ALL"), Query("SELECT setseed(0.5)"))
 	b.Does(t, "BEGIN")
@@ -142,4 +147,35 @@ func TestDiscardAllEndsThePinOfAFailedCheck(t *testing.T) {
 	a.Does(t, "SET work_mem = '2MB'", "CREATE TEMP TABLE t ()", "DISCARD ALL")
 	b.Asks(t, "SELECT 1", "1")
 	a.Asks(t, "SHOW work_mem", "4MB")
+}
+
+func TestRemovableStateCostsNoLogin(t *testing.T) {
+	t.Parallel()
+	l := NewLab(t, "", "default_pool_size = 1")
+	l.SQL("CREATE FUNCTION f() RETURNS int LANGUAGE sql AS 'SELECT 1'",
+		"CREATE FUNCTION put(k text) RETURNS text LANGUAGE sql AS $$SELECT set_config('app.' || k, '1', false)$$")
+	l.KnowsCatalog(MustLogin(t, l.Transaction(), "user", "postgres"))
+	isClean := "session_user = 'postgres' AND current_setting('app.x', true) IS DISTINCT FROM '1' AND random() <> " +
+		l.Value("SELECT random()::text FROM setseed(0.5)")
+	inBothModes := []string{
+		"SELECT put('x')", "SELECT set_config('app.' || 'x', '1', false)", "SELECT set_config(reverse('dees'), '0.5', false)",
+		"SET temp_buffers = '16MB'; SELECT f()",
+	}
+	for at, uses := range map[Place][]string{
+		l.Transaction(): inBothModes,
+		l.Session():     append(inBothModes, "SET SESSION AUTHORIZATION pg_monitor", "SELECT setseed(0.5)"),
+	} {
+		for _, sql := range uses {
+			t.Run(at.Name+" "+sql, func(t *testing.T) {
+				first := MustLogin(t, at, "user", "postgres")
+				pid, err := first.Query("SELECT pg_backend_pid()")
+				Must(t, err)
+				first.Does(t, sql, "DISCARD ALL", "SELECT 1")
+				first.Terminate()
+				next := MustLogin(t, at, "user", "postgres")
+				next.Asks(t, "SELECT "+isClean, "t")
+				next.Asks(t, "SELECT pg_backend_pid()", pid)
+			})
+		}
+	}
 }

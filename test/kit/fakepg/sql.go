@@ -157,7 +157,7 @@ func parse(sql string) (all []statement, ok bool) {
 	if sql == role.ReplayQuery {
 		return []statement{{kind: replayed}}, true
 	}
-	if sql == ownsql.ReadCommitted {
+	if sql == ownsql.ReadCommitted || sql == state.TryTempBuffers {
 		return []statement{{kind: nothing, text: "SET"}}, true
 	}
 	if sql == ownsql.LimitsInBatch {
