@@ -26,7 +26,7 @@ func (b *Backend) HasUnansweredCommit() bool {
 
 // beginCancels sends the first cancel, or begins the check before it.
 func (b *Backend) beginCancels() {
-	if b.holding.answer.isHeld { // as a rule all of it has arrived, and is only unread
+	if b.holding.awaitsSignal || b.holding.answer.isHeld { // As a rule all of a held answer has arrived, and is only unread.
 		b.loop.SetTimer(&b.nextCancel, firstCancelRetry)
 		return
 	}
@@ -47,7 +47,7 @@ func (b *Backend) cancelDue() {
 		b.leavePool()
 	}
 	switch {
-	case b.leases.InFlight() > 0 || b.check != nil:
+	case b.leases.InFlight() > 0 || b.check != nil || b.holding.awaitsSignal:
 		b.loop.SetTimer(&b.nextCancel, firstCancelRetry)
 	case b.holding.abandoned.MayCommit:
 		b.checkAbandoned(0)

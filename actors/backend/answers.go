@@ -208,7 +208,8 @@ func (b *Backend) errorResponse(body []byte, seen *Seen) error {
 		b.saidFatal = true
 	}
 	// The socket may stay open for a while after such an error, and the lane must stop granting the connection at once.
-	if b.phase == idle || isFatal(e.Severity) && b.phase != held {
+	awaitsClose := b.phase == held || b.terminated
+	if b.phase == idle || isFatal(e.Severity) && !awaitsClose {
 		return fmt.Errorf("%w: %s", errGoodbye, e.Code)
 	}
 	if e.Code == pgerr.ReadOnlyTransaction && !b.inOwnTransaction() {

@@ -115,7 +115,7 @@ type Backend struct {
 	nextCancel eventloop.Timer // the last holder's request is due for a cancel
 
 	// These say how the connection ends.
-	terminated   bool // a client's Terminate was passed on, so the server's close is no loss
+	terminated   bool // a client's Terminate was passed on, or StopWork ends the process, so the server's close is no loss
 	mayTerminate bool // what was sent to the server ends at a message boundary, so a Terminate may follow
 	silent       bool // see Close.Silent
 	garbled      bool // see Garbled
@@ -160,7 +160,7 @@ func (b *Backend) Receive(ctx actor.Context) {
 		b.silent = m.Silent
 		b.end(true, errors.New(m.Why))
 	case *Cancel:
-		b.CancelNow(m)
+		b.startCancel(canceller{holder: m.Holder, done: m.Done, failed: m.Failed})
 	case *Interrupt:
 		b.interrupt(m)
 	case *actor.Stopping:
@@ -246,7 +246,7 @@ func (b *Backend) shut() {
 	b.loop.StopTimer(&b.promotion.timer)
 	b.endUse()
 	b.dropCheck()
-	b.reportCleaned()
+	b.reportCleaned(b.conversation.Answered())
 	if b.conn != nil {
 		if b.mayTerminate && b.conn.Queued() == 0 {
 			b.conn.Write(terminate)

@@ -101,11 +101,6 @@ func (c canceller) finish() {
 	}
 }
 
-// CancelNow carries out a Cancel for a holder that leaves in this turn of the loop. As a message it would come too late.
-func (b *Backend) CancelNow(m *Cancel) {
-	b.startCancel(canceller{holder: m.Holder, done: m.Done, failed: m.Failed})
-}
-
 // startCancel takes a cancel lease and sends the cancel from a goroutine, which ends with the server's close, with a failure, or after
 // cancel_ack_timeout. It outlives the holder and the canceller. Should this actor end first, its connection ends too, so there is
 // nothing that could be handed on.

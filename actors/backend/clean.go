@@ -50,7 +50,7 @@ func (b *Backend) startCleaning(m *Clean) {
 		return // lost meanwhile: Lost answers
 	}
 	b.phase = cleaning
-	b.clean = cleanup{step: draining, reset: m.Reset, limit: m.Limit, discard: m.Discard}
+	b.clean = cleanup{step: draining, reset: m.Reset, limit: m.Limit, discard: m.Discard || b.terminated}
 	if m.Reset == "" {
 		b.clean.reset = b.leftoversSQL()
 	}
@@ -200,7 +200,7 @@ func (b *Backend) cleanNext() {
 		b.clean, b.needsReset, b.listens = cleanup{}, false, false
 		b.becomeIdle()
 		b.idleSince = b.clock.Now()
-		b.reportCleaned()
+		b.reportCleaned(true)
 		b.send(&Cleaned{Backend: b})
 	}
 }
@@ -227,15 +227,4 @@ func (b *Backend) cleanTooLong() {
 func (b *Backend) endUnclean(why error) {
 	b.deps.Log.Info().Uint64("backend", b.id).Str("host", b.target.Host).AnErr("cause", why).Msg("server connection closed: it could not be cleaned")
 	b.end(true, why)
-}
-
-// AfterCleaning has then called once, on the loop, when the connection is clean or closed. It is for a holder that is about to give the
-// connection back dirty or broken. hasStopped is false if the server may still be running the holder's request.
-func (b *Backend) AfterCleaning(then func(hasStopped bool)) { b.holding.cleaned = then }
-
-func (b *Backend) reportCleaned() {
-	if then := b.holding.cleaned; then != nil {
-		b.holding.cleaned = nil
-		then(b.conversation.Answered())
-	}
 }

@@ -23,7 +23,7 @@ type Deps struct {
 	// CancelVanished says whether what a client that vanished was running is cancelled (cancel_on_disconnect).
 	CancelVanished func() bool
 	Commits        Commits             // nil: no server has a synchronous standby
-	Orphans        *Orphans            // nil: the processes of lost connections are left alone
+	Orphans        *Orphans            // nil: the processes of lost connections are left alone, and nobody calls StopWork
 	Room           *room.Room          // nil: the pools make no way for the check before a cancel
 	Cancels        *atomic.Int64       // CancelRequests on their way, and the checks before them
 	Tracer         *tracing.Tracer     // may be nil

@@ -58,8 +58,10 @@ type holding struct {
 	rules  rules
 	screen screen
 
-	// cleaned is the function of AfterCleaning, or nil.
+	// cleaned is the function of StopWork, or nil.
 	cleaned func(hasStopped bool)
+	// awaitsSignal is set while StopWork tries to terminate the process. A cancel would let its next request begin.
+	awaitsSignal bool
 
 	// abandoned and trace describe what the holder has left unanswered.
 	abandoned Unanswered

@@ -18,8 +18,8 @@ const (
 	orphanPause    = 500 * time.Millisecond
 )
 
-// Orphans terminates the processes of lost connections. It uses short connections of the pool's own login, which may signal its own
-// processes. All orphans of a login share one, so a server that has died is not met by a crowd of logins.
+// Orphans terminates the processes of lost connections, and those of StopWork. It uses short connections of the pool's own login, which
+// may signal its own processes. All orphans of a login share one, so a server that has died is not met by a crowd of logins.
 type Orphans struct {
 	Dialer Dialer
 
@@ -33,7 +33,12 @@ type orphan struct {
 	// The process has run since aliveAt or longer.
 	aliveAt  time.Time
 	deadline time.Time
+	// tried, which may be nil, is told the result of each try. Without a deadline there is only one.
+	tried func(wasSignalled bool)
 }
+
+// terminatorName is the application_name of the connections of Orphans.
+const terminatorName = "fencepost terminate"
 
 // endOrphan is called when the connection has ended unexpectedly.
 func (b *Backend) endOrphan() {
@@ -45,7 +50,7 @@ func (b *Backend) endOrphan() {
 	}
 	cannotCommit := b.IsExchanging() && !b.Exchange().MayCommit()
 	process := outcome.Orphan{Server: server, PID: b.login.PID, MayCommit: !cannotCommit}
-	b.deps.Orphans.add(b.SameServer("fencepost terminate"), orphan{process, b.opened.Time(), time.Now().Add(orphanPatience)})
+	b.deps.Orphans.add(b.SameServer(terminatorName), orphan{Orphan: process, aliveAt: b.opened.Time(), deadline: time.Now().Add(orphanPatience)})
 }
 
 // add does not block.
@@ -94,6 +99,14 @@ func (s *Orphans) next(login checkLogin, remaining []orphan) (orphans []orphan) 
 
 // terminate returns the orphans that need another try.
 func (s *Orphans) terminate(t Target, orphans []orphan) (remaining []orphan) {
+	wasSignalled := make([]bool, len(orphans))
+	defer func() {
+		for i, o := range orphans {
+			if o.tried != nil {
+				o.tried(wasSignalled[i])
+			}
+		}
+	}()
 	ctx, stop := context.WithTimeout(context.Background(), t.Timeout+checkLimit)
 	defer stop()
 	server, err := OpenSide(ctx, s.Dialer, t)
@@ -101,10 +114,11 @@ func (s *Orphans) terminate(t Target, orphans []orphan) (remaining []orphan) {
 		return orphans
 	}
 	defer server.Close()
-	for _, o := range orphans {
+	for i, o := range orphans {
 		wasSpared := false
 		err := server.Query(ctx, o.End(time.Since(o.aliveAt)), func(columns [][]byte) error {
 			wasSpared = len(columns) == 1 && columns[0] == nil
+			wasSignalled[i] = len(columns) == 1 && string(columns[0]) == "t"
 			return nil
 		})
 		// Another try would meet an error of the server again.

@@ -70,6 +70,9 @@ func (b *Backend) OnClosed(_ *eventloop.Conn, err error) {
 	if errors.Is(err, io.EOF) {
 		err = errors.New("server closed the connection")
 	}
+	if b.terminated { // A process closes its socket last, when it has released its locks.
+		b.reportCleaned(true)
+	}
 	b.end(b.terminated, err)
 }
 

@@ -66,28 +66,17 @@ func (f *Frontend) signalled(m *cancelkey.SignalRequest) {
 		done()
 	case m.Verb == cancelkey.Cancel:
 		f.cancelQuery(&cancelkey.CancelQuery{Done: done, Failed: failed})
-	case m.Verb == cancelkey.TerminateAndWait && f.lease != nil && f.lease.ConditionWithoutInspection() != pool.Clean:
-		f.lease.Backend.AfterCleaning(func(hasStopped bool) {
+	case f.lease != nil && f.lease.ConditionWithoutInspection() != pool.Clean:
+		f.lease.Backend.StopWork(func(hasStopped bool) {
 			if !hasStopped {
 				failed()
 			}
 			done()
 		})
-		f.cancelAndEnd(&backend.Cancel{Holder: f, Done: func() {}})
+		f.kill(pgerr.Terminated())
 	default:
-		f.cancelAndEnd(&backend.Cancel{Holder: f, Done: done, Failed: failed})
-	}
-}
-
-// cancelAndEnd is kill with a cancel that counts as the client's own. kill alone would let a write commit under synchronous replication.
-func (f *Frontend) cancelAndEnd(cancel *backend.Cancel) {
-	isRunning := f.lease != nil && f.lease.Server.Outstanding() > 0
-	if isRunning {
-		f.lease.Backend.CancelNow(cancel)
-	}
-	f.kill(pgerr.Terminated())
-	if !isRunning {
-		cancel.Done()
+		f.kill(pgerr.Terminated())
+		done()
 	}
 }
 

@@ -3,6 +3,7 @@ package catalog
 import (
 	"encoding/hex"
 	"slices"
+	"strconv"
 	"strings"
 
 	"fencepost/internal/ownsql"
@@ -90,6 +91,8 @@ type LoginIdentity struct {
 // Login is what decides the beginning of one role's sessions in one database. The zero value is not known.
 type Login struct {
 	Identity LoginIdentity
+	// StartedMicros is when the server has started, in Unix time and rounded to 10 microseconds. It is 0 if that is unknown.
+	StartedMicros int64
 	// Triggers: the database has login triggers.
 	Triggers bool
 	// StandbysNamed says that the server had synchronous_standby_names set. It has no bearing on how a session begins.
@@ -118,6 +121,8 @@ func ReadLogin(rows [][][]byte, trip RoundTrip) (l Login) {
 		case isLoginRow(row, "session", 7):
 			defaultRole, _ := hex.DecodeString(string(row[3])) // The server has encoded it.
 			l.Identity = LoginIdentity{UserOID: string(row[1]), UserName: string(row[2]), DefaultRole: state.Role(defaultRole), Cluster: string(row[4])}
+			started, _ := strconv.ParseFloat(string(row[4]), 64)
+			l.StartedMicros = int64(started * 1e6)
 			l.StandbysNamed = string(row[5]) == "t"
 			l.Serializable = string(row[6]) == "serializable"
 			l.RepeatableRead = string(row[6]) == "repeatable read"

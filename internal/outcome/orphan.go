@@ -17,10 +17,10 @@ type Orphan struct {
 }
 
 // EndOrphanFormat is the SQL of Orphan.End. Its arguments are whether the process may be committing, the process, a number of seconds
-// for which that has run at least, and the start of its server.
+// for which that has run at least, and the start of its server, which may be rounded to 10 microseconds.
 const EndOrphanFormat = `SELECT CASE WHEN NOT %t OR wait_event IN ('ClientRead', 'ClientWrite') THEN pg_terminate_backend(pid) END FROM pg_stat_activity` +
 	` WHERE pid = %d AND usename = session_user AND backend_start <= clock_timestamp() - make_interval(secs => %f)` +
-	` AND ` + startedMicros + ` = %d`
+	` AND abs(` + startedMicros + ` - %d) < 10`
 
 // End returns a query that terminates the process, which has run for age or longer. The query spares a process that may be committing,
 // and a younger one or another server's with the same number. It returns NULL if the process should be tried again.

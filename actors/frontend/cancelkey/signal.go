@@ -29,12 +29,11 @@ type Signal struct {
 // Verb is what a Signal asks for. Other processes read the values.
 type Verb uint8
 
-// The verbs. TerminateAndWait is answered only when the server has ended the client's transaction.
+// The verbs. Terminate is answered only when the server has ended the client's transaction.
 const (
 	Find Verb = iota
 	Cancel
 	Terminate
-	TerminateAndWait
 )
 
 // Owner is equal for clients that may signal each other.
@@ -97,7 +96,7 @@ func (t *Table) signal(ctx actor.Context, m *SignalRequest, couriers ...Courier)
 // signalArrived serves another process. It does not pass the signal on to the fleet, so nothing goes in circles.
 func (t *Table) signalArrived(ctx actor.Context, m *cluster.CancelFor) {
 	var signal Signal
-	if !decode(m.Key, &signal) || signal.Verb > TerminateAndWait {
+	if !decode(m.Key, &signal) || signal.Verb > Terminate {
 		m.Done()
 		return
 	}

@@ -61,13 +61,9 @@ func (c *caller) deliver(call *call, check func() permission, isWanted func() bo
 
 // act blocks until the target has answered.
 func (c *caller) act(call *call, signal cancelkey.Signal) outcome {
-	switch {
-	case call.timeout > 0:
-		signal.Verb = cancelkey.TerminateAndWait
-	case call.Terminates:
+	signal.Verb = cancelkey.Cancel
+	if call.Terminates {
 		signal.Verb = cancelkey.Terminate
-	default:
-		signal.Verb = cancelkey.Cancel
 	}
 	result := c.send(signal, cmp.Or(call.timeout, answerLimit))
 	if call.timeout > 0 && result.Facts&cancelkey.Unconfirmed != 0 {

@@ -168,6 +168,7 @@ func TestSignalsReachEveryTarget(t *testing.T) {
 	w.Set(`cancel_ack_timeout = "200ms"`)
 	w.treat(relay.Treatment{Fate: relay.Hang})
 	caller.Says(t, "E[55000] Z[I]", Query(cancelOf(deaf)))
+	w.SQL("REVOKE SELECT ON pg_stat_activity FROM PUBLIC") // Its process cannot be terminated either.
 	caller.Asks(t, fmt.Sprintf("SELECT pg_terminate_backend(%d, 50)", deaf.PID), "f")
 }
 
