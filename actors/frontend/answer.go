@@ -46,6 +46,9 @@ func (f *Frontend) ServerDrained() {
 func (f *Frontend) answer(answers conversation.Answers, seen *backend.Seen) {
 	l := f.lease
 	l.CountAnswer(answers, seen)
+	if seen.Failed {
+		f.failures++
+	}
 	if f.loss != nil {
 		f.answerToReplay(answers)
 	}

@@ -1,8 +1,6 @@
 package frontend
 
 import (
-	"sync"
-
 	"fencepost/actors/backend"
 	"fencepost/actors/frontend/cancelkey"
 	"fencepost/actors/frontend/phase"
@@ -50,34 +48,6 @@ func (f *Frontend) cancelQuery(m *cancelkey.CancelQuery) {
 		f.Stats.IdleCancels++
 	}
 	m.Done()
-}
-
-// signalled carries out what another client, or this one, asks for by this client's process ID.
-func (f *Frontend) signalled(m *cancelkey.SignalRequest) {
-	result := cancelkey.Result{Facts: cancelkey.Done}
-	failed := func() { result.Facts = cancelkey.Unconfirmed }
-	done := sync.OnceFunc(func() { m.Answer(result) })
-	switch {
-	case f.phase == phase.Ended:
-		m.Answer(cancelkey.Result{})
-	case m.Owner != f.session.Owner(&f.Client):
-		m.Answer(cancelkey.Result{Facts: cancelkey.Denied})
-	case m.Verb == cancelkey.Find:
-		done()
-	case m.Verb == cancelkey.Cancel:
-		f.cancelQuery(&cancelkey.CancelQuery{Done: done, Failed: failed})
-	case f.lease != nil && f.lease.ConditionWithoutInspection() != pool.Clean:
-		f.lease.Backend.StopWork(func(hasStopped bool) {
-			if !hasStopped {
-				failed()
-			}
-			done()
-		})
-		f.kill(pgerr.Terminated())
-	default:
-		f.kill(pgerr.Terminated())
-		done()
-	}
 }
 
 // noteCancel notes that the present request is to be cancelled, so that it is not repeated if the connection is lost. It reports

@@ -50,6 +50,7 @@ func (f *Frontend) takeBack(e *pgerr.Error) {
 
 // refuse answers the request that the stash begins with.
 func (f *Frontend) refuse(e *pgerr.Error) {
+	f.failures++
 	if f.loss.is(recovering) {
 		f.giveUpRefusedReplay(e)
 		return

@@ -281,3 +281,20 @@ func TestSignalsWithoutASideConnection(t *testing.T) {
 	caller.Says(t, signalDone, Query(terminateOf(target)))
 	Must(t, target.Expect(Administrator))
 }
+
+// A client of asyncpg is between these two steps when it has just left the queue.
+func TestSignalsBeforeTheStatementBegins(t *testing.T) {
+	t.Parallel()
+	w := newWired(t, "")
+	release := w.Hold()
+	caller, target := MustLogin(t, w.Transaction()), MustLogin(t, w.Transaction())
+	target.Says(t, "1 t T", Parse("", awaitsHold), DescribeStatement(""), Flush)
+	Must(t, caller.Send(Query(cancelOf(target))))
+	Await(t, "the first cancel is ignored", func() bool { return w.outcomes() != "" })
+	Must(t, target.Send(Bind("", ""), Execute("", 0), Sync))
+	Must(t, caller.Expect(signalDone))
+	release()
+	got, err := target.Answers(1)
+	Must(t, err)
+	Mentions(t, "the statement's answer", got, targetStopped)
+}
