@@ -3,6 +3,7 @@ package frontend
 import (
 	"fencepost/actors/backend"
 	"fencepost/actors/frontend/phase"
+	"fencepost/actors/frontend/relay"
 	"fencepost/actors/frontend/shared"
 	"fencepost/actors/lane"
 	"fencepost/internal/pgerr"
@@ -28,8 +29,8 @@ func (f *Frontend) readEmpty() (request.Empty, bool) {
 	if !isEmpty {
 		return empty, false
 	}
-	// In session mode only the server keeps statements, and a Redirection must see every message about one.
-	hidesStatement := f.Mode == shared.Session && empty.Parsed.Text != nil || f.reset != nil
+	// In session mode a responder keeps statements of its own, so it must see every Parse.
+	hidesStatement := f.Mode == shared.Session && f.responder != nil && empty.Parsed.Text != nil
 	hasMoved := f.opening != nil && f.opening.moved != nil
 	needsServer := hidesStatement || hasMoved || f.Replicates()
 	return empty, !needsServer && relayAllows(f.Route, !empty.IsQuery, empty.Len)
@@ -71,12 +72,15 @@ func (f *Frontend) applyEmpty(empty request.Empty) *pgerr.Error {
 		if e := statements.Define(empty.Parsed.Name, empty.Parsed.Text); e != nil {
 			return e
 		}
+		f.reset.Forget(empty.Parsed.Name)
 	}
 	for _, name := range empty.Closed {
 		statements.Forget(name)
+		f.reset.Forget(name)
 	}
 	if empty.IsQuery { // Unlike any other Query, it leaves the unnamed portal alone.
 		f.session.DropUnnamed()
+		f.reset.Forget(nil)
 	}
 	if empty.DescribesPortal {
 		f.session.DescribesPortals = true
@@ -84,11 +88,26 @@ func (f *Frontend) applyEmpty(empty request.Empty) *pgerr.Error {
 	if empty.Binds && f.opening != nil {
 		f.opening = openingOf(backend.Begin{Form: backend.PingedBegin, Modes: f.opening.begin.Modes})
 	}
-	endsTransaction := empty.IsComplete && f.opening == nil
-	if endsTransaction && f.session.Names != nil && f.StatementLimit() == 0 {
+	wouldEndLease := empty.IsComplete && f.opening == nil && !f.session.InSessionMode
+	if wouldEndLease && f.session.Names != nil && f.StatementLimit() == 0 {
 		f.session.Names.Cleared()
 	}
 	return nil
+}
+
+// handOverStatements prepares the statements of earlier pings on the connection of a client in session mode, and goes on with activate.
+// From then on only the server keeps that client's statements.
+func (f *Frontend) handOverStatements() {
+	messages := wire.AppendSync(f.session.Names.AppendParses(nil))
+	f.ask(relay.OwnMessages(relay.BeforeRequest, messages), func(f *Frontend, answers []byte) {
+		if e := relay.FirstError(answers); e != nil {
+			f.fail(e)
+			return
+		}
+		f.session.Names.Drop()
+		f.session.Names = nil
+		f.activate()
+	})
 }
 
 func (f *Frontend) countEmpty(empty request.Empty, answer []byte) {

@@ -4,6 +4,7 @@ import (
 	"fencepost/actors/frontend/phase"
 	"fencepost/actors/frontend/receipts"
 	"fencepost/actors/frontend/relay"
+	"fencepost/actors/frontend/shared"
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/catalog"
 	"fencepost/internal/pgerr"
@@ -119,6 +120,10 @@ func (f *Frontend) forgetRoleOIDs() {
 
 // activate goes on when the connection has the client's settings, or a prelude that gives them. It sends the stashed request.
 func (f *Frontend) activate() {
+	if f.Mode == shared.Session && f.session.Names != nil {
+		f.handOverStatements()
+		return
+	}
 	l := f.lease
 	transactionBegan := f.Now()
 	if f.opening != nil {

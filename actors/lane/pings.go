@@ -9,7 +9,6 @@ import (
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/auth"
 	"fencepost/internal/mono"
-	"fencepost/internal/pgerr"
 )
 
 // This file lets empty requests pass a full pool. They keep their place in the queue while package echo checks the server, so a check that
@@ -64,13 +63,12 @@ func (hp *hostPool) checkPings() {
 func (hp *hostPool) isOnlyFull() bool {
 	l, view := hp.lane, hp.lane.spec.Shard.Current()
 	lacksServer := view != l.view || view.Holds(true) || hp == l.write && view.LacksPrimary()
-	loginsFail := hp.refusal != nil && !pgerr.OutOfResources(hp.refusal.Code)
-	if l.paused || lacksServer || loginsFail {
+	if l.paused || lacksServer {
 		return false
 	}
-	isInUse := hp.busy() > 0 || hp.machine.Count(pool.Cleaning) > 0 || hp.sibling.other((*sibling).inUse)
-	cannotGrow := hp.hungrySince != 0 || hp.refusal != nil
-	return isInUse && cannotGrow
+	isAtOwnLimit := hp.hungrySince != 0
+	getsNoMoreFromServer := hp.refusal != nil && !hp.machine.Failing()
+	return isAtOwnLimit || getsNoMoreFromServer
 }
 
 func (hp *hostPool) pingTarget() backend.Target {

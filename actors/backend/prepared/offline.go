@@ -1,6 +1,11 @@
 package prepared
 
-import "fencepost/internal/pgerr"
+import (
+	"maps"
+	"slices"
+
+	"fencepost/internal/pgerr"
+)
 
 // Known is Text for a statement that the client has now; empty for any other.
 func (n *Names) Known(name []byte) []byte {
@@ -28,6 +33,19 @@ func (n *Names) Define(name, text []byte, env string) *pgerr.Error {
 	}
 	n.add(&owned{name: string(significant(name)), st: st, shape: &shape{state: lost}, holding: new(holding)})
 	return nil
+}
+
+// AppendParses appends the messages that give a server all statements under the client's own names. Each name is closed first, because
+// the connection may have it from an earlier client if server_reset_query is empty.
+func (n *Names) AppendParses(out []byte) []byte {
+	for _, name := range slices.Sorted(maps.Keys(n.byName)) {
+		out = appendClose(out, name)
+		out = appendParse(out, name, n.byName[name].st.text)
+	}
+	if n.kept {
+		out = appendParse(out, "", n.text)
+	}
+	return out
 }
 
 // Forget is a Close without a server.

@@ -69,6 +69,13 @@ func (s *Redirection) TakeBack() {
 	*s = Redirection{lease: s.lease, statements: s.statements, portals: s.portals}
 }
 
+// Forget takes a statement that was closed or replaced without a server. s may be nil.
+func (s *Redirection) Forget(name []byte) {
+	if s != nil {
+		delete(s.statements, string(name))
+	}
+}
+
 // ForgetRoleOIDs is for a client that moves to another cluster. It must be called while its startup settings still have the OID.
 func (s *Redirection) ForgetRoleOIDs() {
 	for _, back := range s.statements {

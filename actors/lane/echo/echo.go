@@ -6,6 +6,7 @@ package echo
 
 import (
 	"context"
+	"maps"
 	"sync"
 	"time"
 
@@ -19,8 +20,10 @@ const (
 	// lifetime is how long a connection is used. DROP DATABASE waits five seconds for it, and a smart shutdown waits for good. The next
 	// login also shows whether the server still accepts any.
 	lifetime = 2 * time.Second
-	// failurePause keeps pings from turning into a storm of logins.
-	failurePause = time.Second
+	// loginPause follows a connection that was refused or has ended early. It keeps pings from turning into a storm of logins.
+	loginPause = 100 * time.Millisecond
+	// crowdedFor outlasts the pause between a pool's refused logins.
+	crowdedFor = time.Minute
 )
 
 // Result is the outcome of a check.
@@ -45,8 +48,10 @@ type Check struct {
 
 // Servers has the connections. Its zero value is ready for use, by any goroutine.
 type Servers struct {
-	mu     sync.Mutex // guards byHost and each server's waiting; nothing else is locked while it is held
+	mu     sync.Mutex // guards the maps and each server's waiting; nothing else is locked while it is held
 	byHost map[string]*server
+	// refusedAt has the time at which a limit of a server has last kept a pool from logging in.
+	refusedAt map[room.Limit]time.Time
 }
 
 type server struct {
@@ -69,10 +74,7 @@ func (s *Servers) Begin(c Check) {
 	defer s.mu.Unlock()
 	if to := s.byHost[c.Target.Host]; to != nil {
 		to.waiting = append(to.waiting, c)
-		select {
-		case to.wake <- struct{}{}:
-		default:
-		}
+		to.wakeUp()
 		return
 	}
 	if s.byHost == nil {
@@ -85,14 +87,41 @@ func (s *Servers) Begin(c Check) {
 		defer s.remove(c.Target.Host, to)
 		if !s.serve(to, c) {
 			select {
-			case <-time.After(failurePause):
+			case <-time.After(loginPause):
 			case <-c.Context.Done():
 			}
 		}
 	})
 }
 
-// serve logs in for the first check, and answers checks for the lifetime of that connection. It reports false after a failure.
+// MakeWay is called when a server's limit has refused the login of a pool. For a while, a side connection that counts towards that limit
+// is then closed after each query. Otherwise a stream of pings would keep that place almost all the time.
+func (s *Servers) MakeWay(limit room.Limit) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.refusedAt == nil {
+		s.refusedAt = map[room.Limit]time.Time{}
+	}
+	maps.DeleteFunc(s.refusedAt, func(_ room.Limit, at time.Time) bool { return time.Since(at) >= crowdedFor })
+	s.refusedAt[limit] = time.Now()
+	for _, to := range s.byHost {
+		to.wakeUp()
+	}
+}
+
+func (s *Servers) isInTheWay(target backend.Target) bool {
+	login := room.Login{Host: target.Host, User: target.User, Database: target.Database}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for limit, at := range s.refusedAt {
+		if limit.Counts(login) && time.Since(at) < crowdedFor {
+			return true
+		}
+	}
+	return false
+}
+
+// serve logs in for the first check, and answers checks for the lifetime of that connection. It reports false if it ends early.
 func (s *Servers) serve(to *server, first Check) bool {
 	ctx, stop := context.WithTimeout(first.Context, first.Target.Timeout+lifetime)
 	defer stop()
@@ -107,10 +136,10 @@ func (s *Servers) serve(to *server, first Check) bool {
 		return false
 	}
 	defer conn.Close()
-	return s.answerChecks(ctx, to, conn)
+	return s.answerChecks(ctx, to, conn, first.Target)
 }
 
-func (s *Servers) answerChecks(ctx context.Context, to *server, conn *side.Conn) bool {
+func (s *Servers) answerChecks(ctx context.Context, to *server, conn *side.Conn, target backend.Target) bool {
 	expiry := time.After(lifetime)
 	for {
 		s.takeWaiting(to)
@@ -118,6 +147,9 @@ func (s *Servers) answerChecks(ctx context.Context, to *server, conn *side.Conn)
 			return false
 		}
 		to.finish(Answered)
+		if s.isInTheWay(target) {
+			return false
+		}
 		select {
 		case <-to.wake:
 		case <-expiry:
@@ -141,6 +173,13 @@ func (s *Servers) remove(host string, to *server) {
 	s.mu.Unlock()
 	s.takeWaiting(to)
 	to.finish(Unanswered)
+}
+
+func (to *server) wakeUp() {
+	select {
+	case to.wake <- struct{}{}:
+	default:
+	}
 }
 
 func (to *server) finish(result Result) {

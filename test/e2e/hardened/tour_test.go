@@ -50,6 +50,7 @@ hosts = [{addr = %q, role = "any"}]
 [databases]
 relayed = {shard = "relayed", dbname = "e2e", pool_mode = "transaction"}
 fresh = {shard = "main", dbname = "e2e", pool_mode = "transaction", reads = "fresh"}
+single = {shard = "main", dbname = "e2e", pool_mode = "session", pool_size = 1}
 fenced = {shard = "main", dbname = "e2e", pool_mode = "transaction", fence = "always", connect_query = "SET work_mem = '7MB'"}
 `, s.relay.Addr())
 	s.SQL(schema, "CREATE ROLE "+monitorUser+" LOGIN IN ROLE pg_monitor", "CREATE ROLE weak ROLE "+AnyUser)
@@ -126,6 +127,7 @@ func (s *site) tour() {
 	s.tourStandby()
 	s.tourCancel()
 	s.tourSignals()
+	s.tourPings()
 	s.tourReplay()
 	s.tourLostCommit()
 	s.Checkup(false, "standby") // All tests have a database in their settings that does not exist.
@@ -237,6 +239,16 @@ func (s *site) tourSignals() {
 	c.Asks(s.T, call, "t")
 	c.Does(s.T, "COMMIT")
 	s.awaitSQL(ownsql.SignalPermission)
+}
+
+// In a full pool, only the side connection can get a ping its answer.
+func (s *site) tourPings() {
+	c, holder := MustLogin(s.T, s.Mode("single")), MustLogin(s.T, s.Mode("single"))
+	defer c.Terminate()
+	holder.Does(s.T, "SELECT 1")
+	c.Says(s.T, "1 2 I Z[I]", Script(Parse("ping", ""), RunNamed("ping"), Sync)...)
+	holder.Terminate()
+	c.Does(s.T, "DEALLOCATE ping")
 }
 
 func (s *site) tourReplay() {

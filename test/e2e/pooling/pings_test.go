@@ -70,6 +70,85 @@ func TestPingsPassAFullPool(t *testing.T) {
 	}
 }
 
+func TestPreparedPingsInSessionMode(t *testing.T) {
+	t.Parallel()
+	for _, setting := range []string{"max_prepared_statements = 0", "resolve_commits = true"} {
+		l := NewLab(t, "18", "default_pool_size = 1", patientQueue, setting)
+		c := comparedClient{MustLogin(t, l.Direct()), MustLogin(t, l.Session())}
+		holder := occupy(t, l.Session())
+		for _, name := range []string{"S_1", "closed", ""} {
+			c.sends(t, Script(Parse(name, ""), RunNamed(name), Sync), Script(RunNamed(name), Sync))
+		}
+		c.sends(t, Script(CloseStatement("closed"), Sync))
+		holder.Terminate()
+		c.sends(t,
+			Script(RunNamed(""), RunNamed("S_1"), RunNamed("closed"), Sync),
+			Script(RunNamed("S_1"), Sync),
+			Script(Query("SELECT name FROM pg_prepared_statements")),
+		)
+	}
+}
+
+func TestPingsOfAClientThatHasPreparedReset(t *testing.T) {
+	t.Parallel()
+	l := NewLab(t, "18", "default_pool_size = 1", patientQueue)
+	c := comparedClient{MustLogin(t, l.Direct(), "work_mem", "5MB"), MustLogin(t, l.Transaction(), "work_mem", "5MB")}
+	c.sends(t, Script(Query("SET work_mem = '6MB'")), Script(Parse("kept", "RESET ALL"), Parse("a", "RESET ALL"), Parse("", "RESET ALL"), Sync))
+	holder := occupy(t, l.Transaction())
+	c.sends(t, Script(CloseStatement("a"), Sync), Script(Parse("a", ""), Sync), Script(Parse("", ""), RunNamed(""), Sync))
+	holder.Does(t, "ROLLBACK")
+	for _, name := range []string{"", "a", "kept"} {
+		c.sends(t, Script(RunNamed(name), Run("SHOW work_mem"), Sync))
+	}
+}
+
+func TestPingInAPoolWithoutConnections(t *testing.T) {
+	t.Parallel()
+	l := NewLab(t, "18", "max_user_connections = 1", "event_loops = 2", patientQueue)
+	c := MustLogin(t, l.Mode("statement"))
+	occupy(t, l.Transaction())
+	c.Says(t, "I Z[I]", Query(";"))
+}
+
+// A full pool makes no further login, so its last one stays a failure.
+func TestPingAfterAFailedLogin(t *testing.T) {
+	t.Parallel()
+	g := NewGroup(t, Front{Lines: []string{"default_pool_size = 1", "event_loops = 1", "max_user_connections = 2", patientQueue}})
+	c := MustLogin(t, g.Transaction())
+	occupy(t, g.Transaction())
+	g.SQL("ALTER ROLE " + AnyUser + " NOLOGIN")
+	g.Set("default_pool_size = 2")
+	Must(t, c.Send(Query("SELECT 3")))
+	g.Logs("server login failed")
+	Must(t, c.Cancel(g.Pooler.Addr))
+	Must(t, c.Expect("E[57014] Z[I]"))
+	g.SQL("ALTER ROLE " + AnyUser + " LOGIN")
+	occupy(t, g.Session())
+	c.Says(t, "I Z[I]", Query(";"))
+}
+
+func TestPingsWithoutAPrimary(t *testing.T) {
+	t.Parallel()
+	g := NewGroup(t, Front{Standbys: 1, Lines: []string{"default_pool_size = 1", patientQueue}})
+	const onStandby = "-c fencepost.target=standby"
+	writer, next := MustLogin(t, g.Transaction()), MustLogin(t, g.Transaction())
+	reader := MustLogin(t, g.Transaction(), "options", onStandby)
+	MustLogin(t, g.Transaction(), "options", onStandby).Does(t, "BEGIN", "SELECT 2")
+	occupy(t, g.Transaction())
+	writer.Says(t, "I Z[I]", Query(";"))
+
+	Must(t, g.Node.Kill())
+	Must(t, next.Send(Query("BEGIN; SELECT 3")))
+	g.Waiting(1)
+	Must(t, writer.Send(Query(";")))
+	reader.Says(t, "I Z[I]", Query(";"))
+	g.Waiting(2)
+
+	// The pool of the new primary is full too.
+	g.Promote(g.Nodes[1])
+	Must(t, writer.Expect("I Z[I]"))
+}
+
 func TestSyncInALaterPacket(t *testing.T) {
 	t.Parallel()
 	l := NewLab(t, "18", "default_pool_size = 1", "quick_pool_size = 1", patientQueue)
