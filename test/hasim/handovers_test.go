@@ -123,6 +123,7 @@ func TestPastHistoriesWithHandovers(t *testing.T) {
 		{seed: 102001717},                       // the primary's address comes back from a copy, and the primary dies before the next routine probe
 		{seed: 102002664},                       // the two processes of an upgrade elect different servers, and one of those hangs
 		{seed: 102002737},                       // a reload replaces the shard right after a standstill
+		{seed: 104002091},                       // an answer from before FORGET reaches the shard that a reload has made since
 	} {
 		past.resolves = resolvesByDefault(past.seed)
 		past.withHolds = past.resolves

@@ -159,6 +159,8 @@ type Last struct {
 // New starts an election that has learnt a record, as by Learnt. The effects of that come with those of the first Step.
 func New(now time.Time, cfg Config, hosts []HostConfig, record known.Record, last Last) *Machine {
 	m := &Machine{cfg: cfg, view: last.View, now: now, sources: &Sources{}, started: now, askingSince: now}
+	// A shard that replaces another gets the answers on that one's connections, which may have been asked for before a FORGET.
+	m.began = known.Past(now, record.ForgetAt)
 	if m.view.Since.IsZero() {
 		m.view.Since = now
 	}
