@@ -46,9 +46,6 @@ func (f *Frontend) ServerDrained() {
 func (f *Frontend) answer(answers conversation.Answers, seen *backend.Seen) {
 	l := f.lease
 	l.CountAnswer(answers, seen)
-	if seen.Failed {
-		f.failures++
-	}
 	if f.loss != nil {
 		f.answerToReplay(answers)
 	}
@@ -78,6 +75,9 @@ func (f *Frontend) answerToReusedParse(answers conversation.Answers, seen *backe
 
 // afterAnswer goes on when the client has been sent a part of its answers.
 func (f *Frontend) afterAnswer(seen *backend.Seen) {
+	if seen.Failed {
+		f.failures++
+	}
 	l := f.lease
 	switch {
 	case seen.SuccessWithheld:

@@ -59,9 +59,9 @@ func (answers Answers) AppendTo(out []byte) []byte {
 // unless an answer was left out or replaced. So the answers can be written without a copy, and as a rule at once.
 func (answers Answers) FirstRun() (run []byte, others Answers) {
 	memory := answers[0].Bytes
+	size := len(memory)
 	memory = memory[:cap(memory)]
-	size := 0
-	for i := range answers {
+	for i := 1; i < len(answers); i++ {
 		next := answers[i].Bytes
 		if uint(size) >= uint(len(memory)) || &memory[size] != unsafe.SliceData(next) {
 			return memory[:size], answers[i:]

@@ -185,7 +185,6 @@ func (l *Follower) note(s *shape, calls, errors uint32) {
 	if s == nil {
 		return
 	}
-	l.last = s
 	l.transaction.note(s, calls > 0)
 	if calls > 0 {
 		s.failuresInARow = 0
@@ -198,6 +197,7 @@ func (l *Follower) note(s *shape, calls, errors uint32) {
 		b.errors += errors
 		return
 	}
+	l.last = s
 	t.answered = append(t.answered, booking{s, 1, calls, errors})
 }
 
