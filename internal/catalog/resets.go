@@ -12,7 +12,7 @@ import (
 // A RESET in a function leads to the server's default, where a direct connection would get the value of the client's startup packet.
 // Nothing can put that right before the function goes on. So the catalog knows which code does so, and the client is warned.
 
-// Resets are the settings that code resets, as far as they can change a result. They never change, and nil stands for none.
+// Resets are the settings that code resets. They never change, and nil stands for none.
 type Resets struct {
 	names []string // sorted
 }
@@ -38,12 +38,16 @@ func (r *Resets) with(other *Resets) *Resets {
 	return &Resets{all}
 }
 
-// Lost returns the names of the client's startup settings that the code would take away.
+// Has reports whether the code resets a setting.
+func (r *Resets) Has(name string) bool {
+	isAmongAll := name != "role" && slices.Contains(r.names, allSettings)
+	return isAmongAll || slices.Contains(r.names, name)
+}
+
+// Lost returns the names of the client's startup settings that the code would take away, as far as they can change a result.
 func (r *Resets) Lost(startup state.Settings) (names []string) {
 	for _, x := range startup.List() {
-		isAmongAll := x.Name != "role" && slices.Contains(r.names, allSettings)
-		isReset := isAmongAll || slices.Contains(r.names, x.Name)
-		if isReset && changesResults(x.Name) && !actsAsDefault(x) {
+		if r.Has(x.Name) && changesResults(x.Name) && !actsAsDefault(x) {
 			names = append(names, x.Name)
 		}
 	}
@@ -69,10 +73,8 @@ func (r *reader) resets(name string, mayBeLocal bool) {
 	if name == "session_authorization" {
 		name = "role"
 	}
-	if name != allSettings && !changesResults(name) {
-		return
-	}
-	if mayBeLocal { // A Reach without any effect is not kept.
+	deservesWarning := name == allSettings || changesResults(name)
+	if mayBeLocal && deservesWarning { // A Reach without any effect is not kept.
 		r.does(SetsLocal, "")
 	}
 	if r.code != nil {

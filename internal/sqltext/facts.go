@@ -5,8 +5,8 @@ type Facts struct {
 	Session    *Report // nil: it leaves nothing that outlives its transaction
 	Kind       Kind
 	Block      Effect
+	Statements uint16 // that are not empty, up to 65,535; a guess where Kind is Opaque
 	Traits     Traits
-	Statements uint32 // that are not empty; a guess where Kind is Opaque
 }
 
 // Is reports whether the text has any of some traits.
@@ -90,7 +90,7 @@ func (e Effect) Then(next Effect) Effect {
 }
 
 // Traits are facts that hold or not.
-type Traits uint16
+type Traits uint32
 
 // The traits.
 const (
@@ -108,6 +108,8 @@ const (
 	Rewinds
 	// Restores: a statement of it leads settings back to those of the login, if only until the transaction ends.
 	Restores
+	// SetsLocally: it has a SET LOCAL, or a set_config to the same effect.
+	SetsLocally
 	// SetsTarget: it sets TargetOption or RoleOption, which a server would take without any effect.
 	SetsTarget
 	// Defines: it may change the catalog by itself. What functions do does not count.

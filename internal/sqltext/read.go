@@ -1,6 +1,9 @@
 package sqltext
 
-import "slices"
+import (
+	"math"
+	"slices"
+)
 
 // Read returns the facts of a text, which a zero byte ends if it has one. names may be nil. It allocates only for a Report.
 func Read(text []byte, names Mentions) Facts { return read(text, names, nil) }
@@ -115,7 +118,9 @@ func (r *reader) read() Facts {
 			one.Traits |= CommitsInSteps
 		}
 		f.Kind, f.Block, f.Traits = f.Kind.Then(one.Kind), f.Block.Then(one.Block), f.Traits|one.Traits
-		f.Statements++
+		if f.Statements < math.MaxUint16 {
+			f.Statements++
+		}
 		r.statement(head, one.Is(Defines))
 	}
 	if f.Traits |= r.traits; f.Statements > 1 {

@@ -193,6 +193,9 @@ func (r *reader) assigns(a Assignment) {
 	if !r.Unsure && r.Peek().Class != End {
 		r.assignsOwnOption(a)
 	}
+	if a.Local {
+		r.traits |= SetsLocally
+	}
 	if string(a.Name) == TempBuffers {
 		r.Does |= SizesBuffers
 	}
@@ -251,7 +254,11 @@ func (r *reader) changes(name []byte, back bool) {
 // setConfig notes a call of set_config. The server lists no undeclared settings (app.tenant), so a name that is computed cannot be asked for.
 func (r *reader) setConfig() {
 	var b NameBuffer
-	switch a := r.SetConfig(b[:0]); {
+	a := r.SetConfig(b[:0])
+	if a.Local {
+		r.traits |= SetsLocally
+	}
+	switch {
 	case len(a.Name) > 0:
 		r.assigns(a)
 	case a.Local && a.Parameter > 0 && len(r.Locals) < MaxNamed:

@@ -58,6 +58,7 @@ type Changes struct {
 	mayLock   bool     // code has run that takes an advisory lock
 
 	discards  discards
+	resets    codeResets
 	longQuery sqltext.SetSearch // of the last Query that was too long to be read
 }
 
@@ -71,6 +72,7 @@ func (c *Changes) Add(r *sqltext.Report, tracked func(name string) bool) {
 			c.note(sqltext.Sticks)
 		} else if !tracked(name) {
 			c.names = sqltext.Note(c.names, name)
+			c.resets.forget(name)
 			c.discards.isFollowed = true
 		}
 	}
@@ -244,6 +246,7 @@ func customNames(kept Settings, changed []string) (names []string) {
 type Answer struct {
 	settings          []Setting
 	privileged, unset []string // names
+	atDefault         []string
 	pins              Pins
 	shared            int
 	counted           bool
@@ -301,6 +304,9 @@ func (a *Answer) Row(kind, name, value []byte) {
 		if err != nil {
 			a.pins |= Fixed
 		}
+		if string(kind) == "e" {
+			a.atDefault = append(a.atDefault, setting)
+		}
 		if string(kind) == "v" {
 			a.privileged = append(a.privileged, setting)
 		}
@@ -334,6 +340,7 @@ func (c *Changes) After(kept Kept, q Question, a *Answer, tracked func(name stri
 		_, had := kept.Settings.Value(x.Name)
 		switch {
 		case tracked(x.Name), x == Setting{role, "none"} && !roleless, slices.Contains(a.unset, x.Name):
+		case c.isMaskedReset(x.Name, a):
 		case slices.Contains(a.privileged, x.Name) && !had && !slices.Contains(c.names, x.Name): // by a function with its owner's rights
 			pins |= Fixed
 		default:

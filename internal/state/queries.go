@@ -20,13 +20,15 @@ const settingsHead = `WITH declared AS (SELECT name, setting, source, context, r
 	` SELECT CASE WHEN s.source OPERATOR(pg_catalog.<>) 'session' THEN 'd'`
 
 // settingsQuery has a row for each setting of the session. Its kind is 's' if the login may set it, and otherwise 'v' if it differs
-// from the login's value. 'd' is a setting with a dot that the session has not set.
+// from the login's value. 'e' is an 's' that equals that value. 'd' is a setting with a dot that the session has not set.
 func settingsQuery(p Privileges) string {
 	isSuperuser := `(SELECT r.rolsuper FROM pg_catalog.pg_roles AS r WHERE r.rolname OPERATOR(pg_catalog.=) SESSION_USER)`
 	if p == NoCatalogs { // a superuser would have had the privilege
 		isSuperuser = `false`
 	}
-	return settingsHead + ` WHEN s.context OPERATOR(pg_catalog.=) 'user' THEN 's' WHEN s.setting OPERATOR(pg_catalog.=) s.reset_val THEN 'd'` +
+	const isOpenToAll, isDefault = `s.context OPERATOR(pg_catalog.=) 'user'`, `s.setting OPERATOR(pg_catalog.=) s.reset_val`
+	return settingsHead + ` WHEN ` + isOpenToAll + ` AND ` + isDefault + ` THEN 'e'` +
+		` WHEN ` + isOpenToAll + ` THEN 's' WHEN ` + isDefault + ` THEN 'd'` +
 		` WHEN ` + isSuperuser + ` THEN 's' ELSE 'v' END, s.name, ` + hexOf + `s.setting` + hexEnd + ` FROM declared AS s` +
 		` WHERE s.source OPERATOR(pg_catalog.=) 'session' OR pg_catalog.strpos(s.name, '.') OPERATOR(pg_catalog.>) 0`
 }

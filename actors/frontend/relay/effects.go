@@ -23,6 +23,9 @@ var hiddenCode = sqltext.Report{Does: sqltext.Hidden | sqltext.Keeps}
 func (r *Pass) noteStatement(facts sqltext.Facts) {
 	r.stepwise.noteRun(facts, r.Reach.Does)
 	r.noteUsage(facts)
+	if r.mayHaveHiddenReset {
+		r.noteAfterHiddenReset(facts)
+	}
 	if facts.Session == nil && r.Reach.Does == 0 {
 		return
 	}
@@ -38,6 +41,7 @@ func (r *Pass) noteStatement(facts sqltext.Facts) {
 	r.mayHaveHiddenReset = r.mayHaveHiddenReset || r.Session.MayResetStartupSetting(&r.Reach)
 	if r.Reach.Resets != nil {
 		r.warnOfResets()
+		r.suspectResets(facts)
 	}
 	r.noteConversions(facts, r.Reach.Does)
 	reachesSequence := r.Reach.Does&catalog.ReadsSequences != 0 || r.Reach.Sequence != 0

@@ -89,6 +89,26 @@ func TestPipelineAfterAResetInAFunction(t *testing.T) {
 	c.Asks(t, "SHOW work_mem", "2MB")
 }
 
+func TestSetLocalAfterAResetInAFunction(t *testing.T) {
+	t.Parallel()
+	l, _, _ := newSharedConnection(t, "", "CREATE FUNCTION resets() RETURNS void LANGUAGE sql AS 'RESET work_mem'",
+		"CREATE FUNCTION everything() RETURNS void LANGUAGE sql AS 'RESET ALL'",
+		"CREATE FUNCTION sets() RETURNS void LANGUAGE sql AS 'SET work_mem = 4096'")
+	const local = "SET LOCAL work_mem = '1MB'"
+	for _, c := range []struct{ first, then, after string }{
+		{"SELECT resets()", local, "2MB"},
+		{"SELECT everything()", "SELECT set_config('work_mem', '1MB', true)", "2MB"},
+		{"DO 'BEGIN RESET work_mem; END'", local, "2MB"},
+		{"SET work_mem = '7MB'", "SELECT resets(); " + local, "2MB"},
+		{"SELECT sets()", local, "4MB"},
+		{"SELECT resets()", "SET work_mem = '4MB'; " + local, "4MB"},
+	} {
+		client := MustLogin(t, l.Transaction(), "work_mem", "2MB")
+		client.Does(t, "BEGIN", c.first, c.then, "COMMIT")
+		client.Asks(t, "SHOW work_mem", c.after)
+	}
+}
+
 func TestResetOfAStartupSettingInAFunction(t *testing.T) {
 	t.Parallel()
 	const insertsAnywhere = "$$DECLARE name text = 'u'; BEGIN EXECUTE format('INSERT INTO %I DEFAULT VALUES', name); END$$"
