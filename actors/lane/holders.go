@@ -40,7 +40,8 @@ func (o *overtaking) followHolder(e *entry) {
 	present := holder.Transaction()
 	// A transaction that has overtaken and pinned its client keeps the connection, so no more of its kind may follow it.
 	lastsOn := e.run != nil && e.run.Overtook && e.b.Pins() != 0
-	if e.run != nil && !lastsOn && (present.IsOver || present.Number != e.run.Number) {
+	hasEnded := e.run != nil && (present.IsOver || present.Number != e.run.Number)
+	if hasEnded && !lastsOn {
 		e.endRun(true)
 		present.Began = o.hp.lane.now()
 	}

@@ -12,7 +12,9 @@ func TestBare(t *testing.T) {
 			"BEGIN /* open", "BEGIN /* \xff */", "BEGIN\v", `"BEGIN"`, "BEGINS", "COMMIT AND CHAIN", "COMMIT PREPARED 'x'", "ROLLBACK TO a", "SELECT 1"},
 	} {
 		for _, text := range texts {
-			if kind, got, _ := Bare([]byte(text)); got != tag || (kind == Opaque) != (tag == "") || tag != "" && kind != Read([]byte(text), nil).Kind {
+			kind, got, _ := Bare([]byte(text))
+			hasWrongKind := (kind == Opaque) != (tag == "") || tag != "" && kind != Read([]byte(text), nil).Kind
+			if got != tag || hasWrongKind {
 				t.Errorf("%q is of kind %d with the tag %q, want %q", text, kind, got, tag)
 			}
 		}

@@ -88,7 +88,8 @@ func (l *leased) decide(o outcome) relay.Response {
 
 // BlocksClient implements relay.Feature.
 func (l *leased) BlocksClient(bool) bool {
-	return l.step == asking || l.step == delivering || l.step == draining && l.awaitsAnswers()
+	isDraining := l.step == draining && l.awaitsAnswers()
+	return l.step == asking || l.step == delivering || isDraining
 }
 
 // serverListens reports whether the server would carry out a message, and its answer could be told from others.
