@@ -1,12 +1,12 @@
 package supervisor
 
 import (
-	"fencepost/actors/admin"
+	"fencepost/actors/admin/survey"
 	"fencepost/actors/barrier"
 )
 
 // LockChecks implements admin.Operations.
-func (s *Fencepost) LockChecks() *admin.LockChecks { return s.lockChecks }
+func (s *Fencepost) LockChecks() *survey.LockChecks { return s.lockChecks }
 
 // monitorLoginOf returns the login of a shard's monitor under the present settings. A shard without roles has no monitor.
 func (s *Fencepost) monitorLoginOf(shard string) (barrier.Login, bool) {

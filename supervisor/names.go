@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"fencepost/actors/admin"
+	"fencepost/actors/admin/survey"
 	"fencepost/actors/lane"
 	"fencepost/internal/config"
 	"fencepost/internal/dns"
@@ -43,9 +43,9 @@ func watchNames(s *Fencepost) {
 }
 
 // resolveNames repeats the lookups that are due, all at once. A failed one changes nothing: open connections outlive a resolver's outage.
-func resolveNames(ctx context.Context, cfg *config.Config, old map[string]admin.Name,
-	lookup func(ctx context.Context, name string) ([]netip.Addr, error)) (names map[string]admin.Name, changes []*lane.Resolved) {
-	names = map[string]admin.Name{}
+func resolveNames(ctx context.Context, cfg *config.Config, old map[string]survey.Name,
+	lookup func(ctx context.Context, name string) ([]netip.Addr, error)) (names map[string]survey.Name, changes []*lane.Resolved) {
+	names = map[string]survey.Name{}
 	for _, s := range cfg.Shards {
 		for _, h := range s.Hosts {
 			name, _ := h.HostPort()
@@ -86,7 +86,7 @@ func resolveNames(ctx context.Context, cfg *config.Config, old map[string]admin.
 }
 
 // Names implements admin.Operations.
-func (s *Fencepost) Names() map[string]admin.Name {
-	names, _ := s.names.Load().(map[string]admin.Name)
+func (s *Fencepost) Names() map[string]survey.Name {
+	names, _ := s.names.Load().(map[string]survey.Name)
 	return names
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"fencepost/actors/admin/ask"
+	"fencepost/actors/admin/show"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/lost"
 	"fencepost/internal/pgerr"
@@ -27,7 +28,7 @@ func acknowledge(x *execution, s statement) error {
 	defer cancel()
 	row, ok := ask.Shard(ctx, x.ops, ref)
 	if !ok {
-		return pgerr.ConsoleError(NoAnswer).WithHint("Nothing was acknowledged. See the log.")
+		return pgerr.ConsoleError(show.NoAnswer).WithHint("Nothing was acknowledged. See the log.")
 	}
 	position := args[1].text
 	named := slices.DeleteFunc(slices.Clone(row.LostCommits), func(f lost.Failover) bool { return !strings.EqualFold(f.Position(), position) })
@@ -40,11 +41,6 @@ func acknowledge(x *execution, s statement) error {
 	}
 	x.ops.System().Root.Send(ref.PID, &shard.MergeLostCommits{Failovers: named})
 	return x.done("ACKNOWLEDGE")
-}
-
-// acknowledgeCommand is the command for a failover, as an operator can paste it.
-func acknowledgeCommand(shardName string, f lost.Failover) string {
-	return fmt.Sprintf("ACKNOWLEDGE %s '%s'", shard.InCommand(shardName), f.Position())
 }
 
 // hearOfLostCommits carries out a member's shard.LostCommitsVerb.

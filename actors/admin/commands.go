@@ -19,7 +19,7 @@ type command struct {
 
 // commands by verb, in lower case.
 var commands = map[string]command{
-	"show":        {run: show},
+	"show":        {run: showCommand},
 	"select":      {run: selectAlias},
 	"set":         {run: set},
 	"reset":       {run: reset},
@@ -92,9 +92,6 @@ func (s statement) argument() (string, *pgerr.Error) {
 func nothing(tag string) func(*execution, statement) error {
 	return func(x *execution, _ statement) error { return x.done(tag) }
 }
-
-// consoleDatabase is the name the console goes by in its own results, as in PgBouncer's.
-const consoleDatabase = "pgbouncer"
 
 // database is the database a verb is for, "" for all of them.
 func (x *execution) database(s statement, doing string) (string, error) {

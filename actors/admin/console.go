@@ -11,6 +11,8 @@ import (
 
 	"fencepost/actors/admin/ask"
 	"fencepost/actors/admin/orders"
+	"fencepost/actors/admin/show"
+	"fencepost/actors/admin/survey"
 	"fencepost/actors/frontend"
 	"fencepost/actors/frontend/console"
 	"fencepost/actors/lane"
@@ -28,7 +30,7 @@ import (
 // stops; a session has one command at a time. What the console knows survives a restart of the actor.
 type Console struct {
 	// Sampled gets each sample too, on any goroutine; it may be nil, and is set before the actor starts.
-	Sampled func(at time.Time, all []*PoolRow)
+	Sampled func(at time.Time, all []*survey.Pool)
 	// Renewed gets the arguments of a RenewVerb, and Killed the database of a KILL, "" for all. They are like Sampled, and may block.
 	Renewed func(args []string)
 	Killed  func(database string)
@@ -40,6 +42,7 @@ type Console struct {
 	commands map[string]command // the commands, which reach back to here
 	disabled *sync.Map
 	orders   *orders.Orders
+	stats    show.History
 
 	// Of the actor alone.
 	self   *actor.PID
@@ -51,8 +54,6 @@ type Console struct {
 	// mu guards what follows. Nothing that can block is done while it is held.
 	mu      sync.Mutex
 	running map[string]context.CancelCauseFunc
-	stats   history
-	own     counters // the console's own row of SHOW STATS
 
 	crowdLines map[lane.PoolKey]seldom.Line
 
@@ -80,9 +81,7 @@ func (c *Console) Receive(ctx actor.Context) {
 	case *Order:
 		guard.Go(strategy.Owner(ctx), func() { c.order(life, m.Text) })
 	case *console.Login:
-		c.mu.Lock()
-		c.own[loginCount]++
-		c.mu.Unlock()
+		c.stats.CountLogin()
 	case *frontend.Crowded:
 		c.crowded(m)
 	case *console.Interrupt:
@@ -110,7 +109,7 @@ func (c *Console) Receive(ctx actor.Context) {
 func (c *Console) start(ctx actor.Context) {
 	c.self = ctx.Self()
 	c.ctx, c.cancel = context.WithCancel(context.Background())
-	guard.Locked(&c.mu, func() { c.stats.begin(time.Now()) })
+	c.stats.Begin(time.Now())
 	c.arm()
 }
 
@@ -122,32 +121,6 @@ func (c *Console) stop() {
 	if c.cancel != nil {
 		c.cancel()
 	}
-}
-
-// arm orders the next sample. The period is read each time, so that a reload applies.
-func (c *Console) arm() {
-	c.gen++
-	self, gen, root := c.self, c.gen, c.ops.System().Root
-	c.timer = guard.AfterFunc(c.skipSample(), max(c.ops.Config().Fencepost.StatsPeriod, time.Second), func() { root.Send(self, tick{gen}) })
-}
-
-// skipSample returns the owner of the work on the present sample. The next sample is ordered only when this one has ended.
-func (c *Console) skipSample() guard.Owner {
-	self, gen := c.self, c.gen
-	return func(*guard.Panic) { c.ops.System().Root.Send(self, sampled{gen: gen}) }
-}
-
-func (c *Console) keep(s *sample) {
-	if s == nil {
-		c.log.Warn().Msg("no sample for SHOW STATS: an event loop did not answer in time")
-		return
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.ops.Config().Fencepost.LogStats {
-		logStats(c.log, c.stats.newer, s)
-	}
-	c.stats.push(s)
 }
 
 func (c *Console) interrupt(from *actor.PID) {
@@ -162,20 +135,15 @@ func (c *Console) interrupt(from *actor.PID) {
 func (c *Console) serve(ctx context.Context, cmd *console.Command) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	guard.Locked(&c.mu, func() {
-		c.running[cmd.From.Id] = cancel
-		if cmd.Step != console.Describe { // at its start, as in PgBouncer: SHOW STATS counts itself
-			c.own[xactCount]++
-			c.own[queryCount]++
-		}
-	})
+	guard.Locked(&c.mu, func() { c.running[cmd.From.Id] = cancel })
+	if cmd.Step != console.Describe {
+		c.stats.CountCommand()
+	}
 	x := &execution{c: c, ops: c.ops, ctx: ctx, cmd: cmd}
 	began := time.Now()
 	x.run()
-	guard.Locked(&c.mu, func() {
-		delete(c.running, cmd.From.Id)
-		c.own.command(time.Since(began), len(cmd.Text), x.sent+len(x.out))
-	})
+	guard.Locked(&c.mu, func() { delete(c.running, cmd.From.Id) })
+	c.stats.CountAnswer(time.Since(began), len(cmd.Text), x.sent+len(x.out))
 	c.ops.System().Root.Send(cmd.From, &console.Answer{Req: cmd.Req, Bytes: x.out, Step: cmd.Step, Failed: cmd.Step != console.Query && !x.succeeded})
 }
 
@@ -279,14 +247,6 @@ func (x *execution) statement(s statement) error {
 // limited is the context for what loops have to answer.
 func (x *execution) limited() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(x.ctx, ask.Limit)
-}
-
-// limitedFor is limited with time for the members of a fleet, if they are asked.
-func (x *execution) limitedFor(s Scope) (context.Context, context.CancelFunc) {
-	if s.Fleet {
-		return context.WithTimeout(x.ctx, ask.MemberLimit)
-	}
-	return x.limited()
 }
 
 // done ends a statement.

@@ -4,6 +4,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"fencepost/actors/admin/show"
 )
 
 // docs/console.md has a heading, and so a link, for each view and for each command of an admin.
@@ -14,10 +16,10 @@ func TestConsolePage(t *testing.T) {
 		t.Fatal(err)
 	}
 	names := []string{"show help", "set", "reset queries"}
-	for name := range shows {
+	for name := range show.Tables {
 		names = append(names, "show "+name)
 	}
-	for name := range scopedShows {
+	for name := range show.ScopedTables {
 		names = append(names, "show "+name)
 	}
 	for name, c := range commands {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"fencepost/actors/admin/show"
 	"fencepost/internal/config"
 	"fencepost/internal/pgerr"
 )
@@ -32,7 +33,7 @@ var parameters = map[string]string{
 }
 
 // parameter is the result of SHOW for one of parameters, nil for all else.
-func parameter(args []token) *table {
+func parameter(args []token) *show.Table {
 	words := make([]string, len(args))
 	for i, a := range args {
 		if a.kind != 'w' && a.kind != 'i' {
@@ -51,8 +52,8 @@ func parameter(args []token) *table {
 	if !ok {
 		return nil
 	}
-	t := &table{columns: "s", names: []string{name}}
-	t.row(value)
+	t := &show.Table{Columns: "s", Names: []string{name}}
+	t.Add(value)
 	return t
 }
 
@@ -112,19 +113,19 @@ func ignoredSet(x *execution) error {
 func selectAlias(x *execution, s statement) error {
 	args := s.args()
 	if len(args) == 3 && args[0].is("version") && args[1].kind == '(' && args[2].kind == ')' {
-		x.out = showVersion(x).encode(x.out, "SELECT 1")
+		x.out = show.Version(x.showRequest()).Encode(x.out, "SELECT 1")
 		return nil
 	}
 	if len(args) == 1 && (args[0].kind == 's' || number(args[0])) {
-		t := &table{columns: "s", names: []string{"?column?"}}
+		t := &show.Table{Columns: "s", Names: []string{"?column?"}}
 		if args[0].kind == 'w' {
-			t.columns = "i"
+			t.Columns = "i"
 		}
-		t.row(args[0].text)
-		x.out = t.encode(x.out, "SELECT 1")
+		t.Add(args[0].text)
+		x.out = t.Encode(x.out, "SELECT 1")
 		return nil
 	}
-	return show(x, s)
+	return showCommand(x, s)
 }
 
 // number reports whether t is an integer that fits int4.

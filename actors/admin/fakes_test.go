@@ -18,6 +18,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/admin/ask"
+	"fencepost/actors/admin/survey"
 	"fencepost/actors/backend/cancellease"
 	"fencepost/actors/channels"
 	"fencepost/actors/frontend"
@@ -155,15 +156,15 @@ func (p *process) Failovers() shared.Failovers {
 	l.AddFailover(shared.Failover{At: at, Client: 8, User: "app", Database: "shop", Kind: "select", Code: "08007", Reason: "not_proved", Detail: "function public.f", Outcome: "unknown"})
 	return l.Failovers()
 }
-func (p *process) Logins() Logins {
+func (p *process) Logins() survey.Logins {
 	printed := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-	return Logins{Tokens: []tokens.Status{{User: "app", Program: "token", Host: "db1", Printed: printed, Expires: printed.Add(time.Hour)},
+	return survey.Logins{Tokens: []tokens.Status{{User: "app", Program: "token", Host: "db1", Printed: printed, Expires: printed.Add(time.Hour)},
 		{User: "app", Program: "token", Host: "db2", Failures: 3, Err: errors.New("exit status 1: no such host")}}}
 }
 func (p *process) StatementBytes() int64 { return 4096 }
 
 // Catalogs has one database that is known, and one whose look has failed.
-func (p *process) LockChecks() *LockChecks { return nil }
+func (p *process) LockChecks() *survey.LockChecks { return nil }
 
 func (p *process) Catalogs() *watch.Registry {
 	r := watch.NewRegistry(10*time.Second, zerolog.Nop())
@@ -503,6 +504,6 @@ func clientRows(i int, now time.Time) []frontend.ClientRow {
 
 var errBadFile = errors.New("fencepost.toml: pool_mode = \"x\": must be one of session, transaction, statement")
 
-func (p *process) Names() map[string]Name {
-	return map[string]Name{"db.example": {Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}}
+func (p *process) Names() map[string]survey.Name {
+	return map[string]survey.Name{"db.example": {Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}}
 }

@@ -1,16 +1,19 @@
 package admin
 
 import (
-	"strings"
 	"testing"
 	"time"
 
-	"fencepost/actors/admin/ask"
 	"fencepost/actors/frontend"
 	"fencepost/actors/lane"
-	"fencepost/actors/shard"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/senterrors"
+)
+
+// These are the documented thresholds for reporting errors.
+const (
+	errorLasts         = 15 * time.Second
+	leastRoutineErrors = 3
 )
 
 var aliceInApp = senterrors.Recipient{User: "alice", Database: "app", Shard: "main", ServerUser: "app_owner"}
@@ -153,24 +156,4 @@ func TestSuspensionIsReported(t *testing.T) {
 		ops.query("RESUME")
 		p.isGreen(t)
 	})
-}
-
-func TestSlowPrimaryIsNamedBeforeTheHolders(t *testing.T) {
-	t.Parallel()
-	for took, isNamed := range map[time.Duration]bool{time.Millisecond: false, 400 * time.Millisecond: true} {
-		var primary shard.HostRow
-		primary.Host = "db1:5432"
-		primary.Last.Asked = time.Now()
-		primary.Last.Answered = primary.Last.Asked.Add(took)
-		row := &shard.Row{Hosts: []shard.HostRow{primary}}
-		row.View.Elected = "db1:5432"
-		all := findings{{Shard: "main", Facts: []string{"The pool is full."}, queue: lane.PoolKey{Database: "app"}, blamesPoolSize: true}}
-		all.blameSlowPrimary(ask.Described{Name: "main", Row: row})
-		if first := all[0].Facts[0]; strings.HasPrefix(first, "The primary db1:5432 needed 400 ms") != isNamed {
-			t.Errorf("after a probe of %v: %s", took, first)
-		}
-		if strings.HasSuffix(all[0].Headline, "the primary answers slowly") != isNamed {
-			t.Errorf("after a probe of %v the headline is %q", took, all[0].Headline)
-		}
-	}
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"fencepost/actors/admin/show"
 	"fencepost/cluster"
 	"fencepost/internal/pgerr"
 )
@@ -81,11 +82,11 @@ func (x *execution) fleetWide(s statement) error {
 	if err != nil {
 		return err
 	}
-	t := &table{columns: "sss", names: []string{"member", "address", "result"}}
+	t := &show.Table{Columns: "sss", Names: []string{"member", "address", "result"}}
 	for _, a := range answers {
-		t.row(orNull(a.Member), orNull(a.Address), "ok")
+		t.Add(show.OrNull(a.Member), show.OrNull(a.Address), "ok")
 	}
-	x.out = t.encode(x.out, verb)
+	x.out = t.Encode(x.out, verb)
 	return nil
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"fencepost/actors/admin/ask"
 	"fencepost/actors/admin/orders"
+	"fencepost/actors/admin/show"
 	"fencepost/actors/frontend/console"
 	"fencepost/cluster"
 )
@@ -292,13 +293,13 @@ func TestShowFleetIsBounded(t *testing.T) {
 	fleetTest(t, func(t *testing.T, p, _ *process, f *fakeFleet, _ *fakeMember) {
 		f.set(func(f *fakeFleet) {
 			f.torn, f.description.Problems = true, nil
-			for i := range 3 * maxProblems {
+			for i := range 3 * show.MaxProblems {
 				f.description.Problems = append(f.description.Problems, cluster.ProblemRow{What: fmt.Sprintf("problem %d.", i), Count: 1})
 			}
 			f.description.Ready, f.description.Open = false, false
 		})
 		got := column(t, p.session("grafana").query("SHOW FLEET"), "problems")[0]
-		if !strings.Contains(got, "problem 0.") || !strings.Contains(got, fmt.Sprintf("problem %d.", maxProblems-1)) || strings.Contains(got, fmt.Sprintf("problem %d.", maxProblems)) ||
+		if !strings.Contains(got, "problem 0.") || !strings.Contains(got, fmt.Sprintf("problem %d.", show.MaxProblems-1)) || strings.Contains(got, fmt.Sprintf("problem %d.", show.MaxProblems)) ||
 			!strings.HasPrefix(got, "it is not listening on its fleet address; it waits for the other members before it allows writes; problem 0.") {
 			t.Error(got)
 		}

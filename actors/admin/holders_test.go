@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"fencepost/actors/admin/orders"
+	"fencepost/actors/admin/survey"
 	"fencepost/actors/frontend"
 	"fencepost/actors/lane"
 	"fencepost/internal/config"
@@ -67,7 +68,7 @@ func TestHoldersAndQueriesOfAFleet(t *testing.T) {
 		for i := range queries.MaxShapes - 1 {
 			b.clients[0].queries = append(b.clients[0].queries, queries.Row{Name: queries.Name{ID: uint64(100 + i)}, Query: strings.Repeat("x", queries.MaxText), Counts: queries.Counts{Calls: 1}})
 		}
-		all, gaps, err := Queries(t.Context(), p, Scope{Fleet: true})
+		all, gaps, err := survey.Queries(t.Context(), p, survey.Scope{Fleet: true})
 		var calls uint64
 		for _, r := range all {
 			calls += r.Calls

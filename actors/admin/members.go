@@ -7,6 +7,8 @@ import (
 
 	"fencepost/actors/admin/ask"
 	"fencepost/actors/admin/orders"
+	"fencepost/actors/admin/prose"
+	"fencepost/actors/admin/survey"
 	"fencepost/actors/frontend/console"
 	"fencepost/actors/shard"
 	"fencepost/cluster"
@@ -55,18 +57,19 @@ func (c *Console) perform(ctx context.Context, from, verb string, args []string)
 	case verb == DDLVerb && c.HeardOfDDL != nil:
 		c.HeardOfDDL(args)
 		return nil, nil
-	case verb == holdersVerb && len(args) > 0:
-		return packedHoldersOf(ctx, c.ops, args)
+	case verb == survey.HoldersVerb && len(args) > 0:
+		return survey.PackedHoldersOf(ctx, c.ops, args)
 	case verb == shard.LostCommitsVerb && len(args) == 2:
 		return nil, c.hearOfLostCommits(args[0], args[1])
-	case verb == holdersVerb:
-		return packedHolders(ctx, c.ops)
-	case verb == queriesVerb && len(args) == 1:
-		return packedQueries(ctx, c.ops, args[0] == yesNo(true))
+	case verb == survey.HoldersVerb:
+		return survey.PackedHolders(ctx, c.ops)
+	case verb == survey.QueriesVerb && len(args) == 1:
+		return survey.PackedQueries(ctx, c.ops, args[0] == prose.YesNo(true))
 	case verb == offerVerb:
 		return c.offer().Rows(), nil
-	case verb == resetVerb:
-		return nil, resetShapes(ctx, c.ops)
+	case verb == survey.ResetVerb:
+		_, err := survey.ResetQueries(ctx, c.ops, survey.Scope{})
+		return nil, err
 	}
 	return c.orders.Perform(ctx, from, verb, args)
 }

@@ -1,5 +1,8 @@
-// Package admin is the console (databases fencepost and pgbouncer), and gathers from all actors what it and package web show.
+// Package admin is the console (databases fencepost and pgbouncer): its actor, its parser and the table of its commands.
+// Package show builds the results of SHOW, and package orders carries out PAUSE, SWITCHOVER and the like.
 package admin
+
+import "fencepost/actors/admin/show"
 
 // Order carries out a statement that may be given to a fleet, as PAUSE, for whoever owns the process. The log has the result.
 type Order struct{ Text string }
@@ -9,6 +12,6 @@ type (
 	tick    struct{ gen uint64 }
 	sampled struct {
 		gen    uint64
-		sample *sample // nil if a loop did not answer
+		sample *show.Sample // nil if a loop did not answer
 	}
 )

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"fencepost/actors/admin/show"
 	"fencepost/actors/shard/health"
 	"fencepost/internal/eventloop"
 )
@@ -149,7 +150,7 @@ func TestPaths(t *testing.T) {
 		p.shards[0].set(func(s *fakeShard) { s.row.View.Elected, s.row.State = "", health.Failover })
 		p.shards[1].set(func(s *fakeShard) { s.mute = true })
 		began := time.Now()
-		if status, body := get(h, "/"); status != http.StatusOK || !strings.Contains(body, "\n  main: failover, no primary\n") || !strings.Contains(body, "\n  reports: "+NoAnswer+"\n") {
+		if status, body := get(h, "/"); status != http.StatusOK || !strings.Contains(body, "\n  main: failover, no primary\n") || !strings.Contains(body, "\n  reports: "+show.NoAnswer+"\n") {
 			t.Errorf("%d %s", status, body)
 		}
 		if took := time.Since(began); took > time.Second {

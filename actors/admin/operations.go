@@ -1,73 +1,20 @@
 package admin
 
 import (
-	"net/netip"
-	"time"
-
-	"github.com/asynkron/protoactor-go/actor"
-
 	"fencepost/actors/admin/orders"
-	"fencepost/actors/frontend/shared"
-	"fencepost/cluster/readiness"
-	"fencepost/internal/auth/tokens"
-	"fencepost/internal/catalog/watch"
-	"fencepost/internal/config"
-	"fencepost/internal/senterrors"
-	"fencepost/internal/tlsconf"
+	"fencepost/actors/admin/survey"
 )
 
 // Operations is what the console needs of the process; the supervisor implements it. Safe for any goroutine.
 type Operations interface {
 	orders.Process
-	// Config is the present settings; not to be changed.
-	Config() *config.Config
-	// ListenAddresses are the entries of listen_addr that the process listens on, as host:port.
-	ListenAddresses() []string
+	survey.Process
 	// Reload reads the settings file again, as SIGHUP does. On an error everything stays as it was.
 	Reload() error
 	// Set changes a setting of [fencepost] until the next Reload.
 	Set(key, value string) error
 	// Shutdown ends the process: it returns at once and the end follows.
 	Shutdown(how Shutdown)
-	// Channels is the actor that listens for clients that share server connections (package channels).
-	Channels() *actor.PID
-	// Clients is the number of admitted clients, console sessions included.
-	Clients() int64
-	// ServerConnections is the number of server connections of a database.
-	ServerConnections(database string) int
-	// Draining reports whether the process was ordered to end. New clients are refused, or will be after drain_grace.
-	Draining() bool
-	// Readiness says which clients this member sends to others, because it has lost a primary.
-	Readiness() readiness.Verdict
-	// Actors is the number of live actors of the process.
-	Actors() int
-	// Standstills is how often the process did not run for more than a second, and how long in all.
-	Standstills() (n uint64, length time.Duration)
-	// StatementBytes is the memory that the prepared statements of all clients take.
-	StatementBytes() int64
-	// Catalogs are what is known of the code in the databases.
-	Catalogs() *watch.Registry
-	// LockChecks query servers for who blocks whom. With nil, no server is queried.
-	LockChecks() *LockChecks
-	// Logins is what there is to say of passwords and certificates; a copy.
-	Logins() Logins
-	// Failovers is what became of clients that lost their server connections; a copy.
-	Failovers() shared.Failovers
-	// SentErrors are the errors that clients have got lately; a copy.
-	SentErrors() senterrors.Recent
-	// Names are the host names that dns_max_ttl watches; not to be changed.
-	Names() map[string]Name
-	// Version of Fencepost.
-	Version() string
-}
-
-// Logins are Operations.Logins.
-type Logins struct {
-	Tokens      []tokens.Status           // of each password_command
-	WithClients tlsconf.Counts            // TLS handshakes
-	WithServers map[string]tlsconf.Counts // by shard
-	// Expires is when the certificates that this process shows run out, by shard; "" is for those that clients see. Zero: it shows none.
-	Expires map[string]time.Time
 }
 
 // Shutdown says how the process ends.
@@ -79,9 +26,3 @@ const (
 	WaitForServers                 // each session at its next transaction boundary (57P01), then the process
 	WaitForClients                 // when the last client has left
 )
-
-// Name is the last answer for a host name, and when the next lookup is due.
-type Name struct {
-	Addrs []netip.Addr
-	Until time.Time
-}

@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 	"encoding/xml"
-	"fmt"
 	"html"
 	"net/http"
 	"net/http/httptest"
@@ -12,11 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/actors/admin/ask"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/story"
-	"fencepost/cluster/readiness"
 	"fencepost/internal/role"
 )
 
@@ -95,25 +92,20 @@ func TestExplanations(t *testing.T) {
 	inProcess(t, "", func(t *testing.T, p *process) {
 		lose := losePrimary
 		for want, change := range map[string]func(*shard.Row){
-			"Nothing.":           func(*shard.Row) {},
-			"promote a standby":  lose,
-			"What to do [FORGET": func(r *shard.Row) { lose(r); r.View.Hint = "FORGET" },
-			"refused at once":    func(r *shard.Row) { lose(r); r.View.Refuse = true },
-			"Also: m2 claims":    func(r *shard.Row) { lose(r); r.View.Explanation = role.Facts{{Why: "m2 claims"}} },
-			"but gets no writes": func(r *shard.Row) { r.View.Elected = "" },
-			"to do [Nothing.]":   func(r *shard.Row) { r.Hosts[1].Last.Verdict, r.Hosts[1].Late = role.Writable, true },
-			"only through the":   func(r *shard.Row) { lose(r); r.Sources = make([]election.SourceRow, 1) },
-			"check the load":     func(r *shard.Row) { r.Doubt = "it is late" },
-			"Stop all writable":  func(r *shard.Row) { r.Hosts[1].Last.Verdict = role.Writable },
+			"main|What to do|Nothing":  func(*shard.Row) {},
+			"promote a standby":        lose,
+			"main|What to do|FORGET":   func(r *shard.Row) { lose(r); r.View.Hint = "FORGET" },
+			"refused at once":          func(r *shard.Row) { lose(r); r.View.Refuse = true },
+			"Also: m2 claims":          func(r *shard.Row) { lose(r); r.View.Explanation = role.Facts{{Why: "m2 claims"}} },
+			"but gets no writes":       func(r *shard.Row) { r.View.Elected = "" },
+			"main|What to do|Nothing.": func(r *shard.Row) { r.Hosts[1].Last.Verdict, r.Hosts[1].Late = role.Writable, true },
+			"only through the":         func(r *shard.Row) { lose(r); r.Sources = make([]election.SourceRow, 1) },
+			"check the load":           func(r *shard.Row) { r.Doubt = "it is late" },
+			"Stop all writable":        func(r *shard.Row) { r.Hosts[1].Last.Verdict = role.Writable },
 		} {
-			r := shardRows(time.Now())[0]
-			r.Hosts, r.Doubt, r.Sources = r.Hosts[:2], "", nil
-			change(&r)
-			var found findings
-			found.checkShard(ask.Described{Name: "main", Row: &r}, readiness.Verdict{}, time.Now())
-			if got := fmt.Sprint(findingTopics(found, "main", ""), explain(ask.Described{Name: "main", Row: &r}, p.config, map[string]queue{}, time.Now())); !strings.Contains(got, want) {
-				t.Errorf("no %q in %s", want, got)
-			}
+			p.calm()
+			p.shards[0].set(func(s *fakeShard) { change(&s.row) })
+			has(t, p.session("ops").query("SHOW EXPLANATIONS"), want)
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"fencepost/actors/admin/ask"
+	"fencepost/actors/admin/show"
 	"fencepost/actors/frontend/console"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/health"
@@ -36,9 +37,9 @@ func column(t *testing.T, result, name string) (values []string) {
 // A shard whose actor does not answer has a row that says so; the other shards are shown, and what needs the actor fails.
 func TestShardThatDoesNotAnswer(t *testing.T) {
 	for query, want := range map[string]string{
-		"SHOW SHARDS":      "main|NULL|NULL|NULL|NULL|NULL|NULL|NULL|1|NULL|NULL|" + NoAnswer + "|NULL|NULL|NULL|NULL\nreports|healthy|",
-		"SHOW REPLICATION": "main|" + strings.Repeat("NULL|", 15) + NoAnswer + "\nreports|/run/postgresql:5432|",
-		"SHOW ELECTIONS":   "NULL|main|NULL|NULL|NULL|NULL|NULL|" + NoAnswer + "\n1999-12-31 22:00:00.000 UTC|reports|",
+		"SHOW SHARDS":      "main|NULL|NULL|NULL|NULL|NULL|NULL|NULL|1|NULL|NULL|" + show.NoAnswer + "|NULL|NULL|NULL|NULL\nreports|healthy|",
+		"SHOW REPLICATION": "main|" + strings.Repeat("NULL|", 15) + show.NoAnswer + "\nreports|/run/postgresql:5432|",
+		"SHOW ELECTIONS":   "NULL|main|NULL|NULL|NULL|NULL|NULL|" + show.NoAnswer + "\n1999-12-31 22:00:00.000 UTC|reports|",
 		"FORGET main":      "ERROR 08P01 no answer in time from the part of Fencepost that tracks shard main\n",
 	} {
 		t.Run(query, func(t *testing.T) {
@@ -76,7 +77,7 @@ func TestCancelWhileAShardIsSilent(t *testing.T) {
 			s.send(query)
 			time.Sleep(time.Second)
 			p.system.Root.Send(p.console, &console.Interrupt{From: s.pid})
-			if got := s.answer(); !strings.HasSuffix(got, "ERROR 57014 canceling statement due to user request\n") || strings.Contains(got, NoAnswer) {
+			if got := s.answer(); !strings.HasSuffix(got, "ERROR 57014 canceling statement due to user request\n") || strings.Contains(got, show.NoAnswer) {
 				t.Errorf("%s: %s", query, got)
 			}
 		})
@@ -138,7 +139,7 @@ func TestShowElectionsIsBounded(t *testing.T) {
 		}
 		got := p.session("grafana").query("SHOW ELECTIONS")
 		at, shards := column(t, got, "at"), column(t, got, "shard")
-		if len(at) != maxTransitions || at[0] != "2000-01-01 00:00:00.060 UTC" || at[maxTransitions-1] != "2000-01-01 00:00:00.159 UTC" {
+		if len(at) != show.MaxTransitions || at[0] != "2000-01-01 00:00:00.060 UTC" || at[show.MaxTransitions-1] != "2000-01-01 00:00:00.159 UTC" {
 			t.Errorf("%d from %s to %s", len(at), at[0], at[len(at)-1])
 		}
 		for i, name := range shards {

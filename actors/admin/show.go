@@ -4,66 +4,15 @@ import (
 	"context"
 	"strings"
 
+	"fencepost/actors/admin/show"
+	"fencepost/actors/admin/survey"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
 )
 
-// shows are the results of SHOW by name, in lower case.
-var shows = map[string]func(x *execution) (*table, error){
-	"active_sockets": showSockets,
-	"catalog":        always(showCatalog),
-	"channels":       showChannels,
-	"clients":        showClients,
-	"config":         always(showConfig),
-	"databases":      showDatabases,
-	"dns_hosts":      always(showDNSHosts),
-	"dns_zones":      empty("sqi", "zonename", "serial", "count"),
-	"elections":      always(showElections),
-	"evidence":       showEvidence,
-	"explanations":   always(showExplanations),
-	"failovers":      always(showFailovers),
-	"fds":            nil,
-	"fleet":          showFleet,
-	"latency":        showLatency,
-	"lists":          showLists,
-	"loops":          always(showLoops),
-	"mem":            empty("siiii", "name", "size", "used", "free", "memtotal"),
-	"peer_pools":     empty("iiiii", "peer_id", "cl_active_cancel_req", "cl_waiting_cancel_req", "sv_active_cancel", "sv_login"),
-	"peers":          always(showPeers),
-	"pools":          showPools,
-	"reads":          showReads,
-	"replication":    always(showReplication),
-	"servers":        showServers,
-	"shards":         always(showShards),
-	"sockets":        showSockets,
-	"sources":        always(showSources),
-	"state":          always(showState),
-	"stats":          showStats,
-	"stats_averages": showStatsAverages,
-	"stats_totals":   showStatsTotals,
-	"tokens":         always(showTokens),
-	"totals":         showTotals,
-	"users":          showUsers,
-	"version":        always(showVersion),
-	"waiters":        showWaiters,
-}
-
-// scopedShows are those that take a Scope.
-var scopedShows = map[string]func(*execution, Scope) (*table, error){"holders": showHolders, "queries": showQueries}
-
-// always adapts a SHOW that cannot fail.
-func always(build func(*execution) *table) func(*execution) (*table, error) {
-	return func(x *execution) (*table, error) { return build(x), nil }
-}
-
-// empty is a result that never has rows here: cancels go to peers without a pool, and there is neither a watch on DNS zones nor an allocator of our own.
-func empty(columns string, names ...string) func(*execution) (*table, error) {
-	return func(*execution) (*table, error) { return &table{columns: columns, names: names}, nil }
-}
-
-func show(x *execution, s statement) error {
+func showCommand(x *execution, s statement) error {
 	if t := parameter(s.args()); t != nil {
-		x.out = t.encode(x.out, "SHOW")
+		x.out = t.Encode(x.out, "SHOW")
 		return nil
 	}
 	args := s.args()
@@ -75,28 +24,33 @@ func show(x *execution, s statement) error {
 		x.out = wire.AppendNotice(x.out, &pgerr.Error{Code: pgerr.SuccessfulCompletion, Message: "Console usage", Detail: help})
 		return x.done("SHOW")
 	}
-	build, ok := shows[name]
-	switch scoped := scopedShows[name]; {
+	build, ok := show.Tables[name]
+	switch scoped := show.ScopedTables[name]; {
 	case scoped != nil:
 		sc, err := scope(s, name == "queries")
 		if err != nil {
 			return err
 		}
-		build = func(x *execution) (*table, error) { return scoped(x, sc) }
+		build = func(r *show.Request) (*show.Table, error) { return scoped(r, sc) }
 	case !ok || len(args) > 1:
 		return pgerr.ConsoleSyntax(s.text)
 	case build == nil:
 		return pgerr.FeatureNotSupported("SHOW " + strings.ToUpper(name) + " is not available")
 	}
-	t, err := build(x)
+	t, err := build(x.showRequest())
 	if x.ctx.Err() != nil { // then answers are missing because the session has ended
 		return context.Cause(x.ctx)
 	}
 	if err != nil {
 		return err
 	}
-	x.out = t.encode(x.out, "SHOW")
+	x.out = t.Encode(x.out, "SHOW")
 	return nil
+}
+
+func (x *execution) showRequest() *show.Request {
+	return &show.Request{Context: x.ctx, Application: x.cmd.Application, Notice: x.notice,
+		Process: x.ops, Orders: x.c.orders, History: &x.c.stats, Disabled: x.c.disabled}
 }
 
 const help = `
@@ -133,3 +87,18 @@ const help = `
 	DRAIN
 	SHUTDOWN
 	SHUTDOWN WAIT_FOR_SERVERS|WAIT_FOR_CLIENTS`
+
+// scope reads [BY APPLICATION] [FLEET], in any order.
+func scope(s statement, mayGroup bool) (sc survey.Scope, err error) {
+	for args := s.args()[1:]; len(args) > 0; args = args[1:] {
+		switch {
+		case args[0].is("fleet") && !sc.Fleet:
+			sc.Fleet = true
+		case mayGroup && !sc.ByApplication && len(args) > 1 && args[0].is("by") && (args[1].is("application") || args[1].is("application_name")):
+			sc.ByApplication, args = true, args[1:]
+		default:
+			return sc, pgerr.ConsoleSyntax(s.text)
+		}
+	}
+	return sc, nil
+}

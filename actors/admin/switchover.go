@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"fencepost/actors/admin/orders"
+	"fencepost/actors/admin/show"
 	"fencepost/internal/pgerr"
 )
 
@@ -50,10 +51,10 @@ func switchover(x *execution, s statement) error {
 	if err != nil {
 		return err
 	}
-	t := &table{columns: "sqss", names: []string{"member", "paused_ms", "from", "to"}}
+	t := &show.Table{Columns: "sqss", Names: []string{"member", "paused_ms", "from", "to"}}
 	for _, m := range members {
-		t.row(orNull(m.Member), orNone(uint64(m.Paused.Milliseconds())), m.From, m.To)
+		t.Add(show.OrNull(m.Member), show.OrNone(uint64(m.Paused.Milliseconds())), m.From, m.To)
 	}
-	x.out = t.encode(x.out, "SWITCHOVER")
+	x.out = t.Encode(x.out, "SWITCHOVER")
 	return nil
 }

@@ -1,12 +1,14 @@
 package admin
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"strconv"
 	"strings"
 
 	"fencepost/actors/admin/ask"
+	"fencepost/actors/admin/survey"
 	"fencepost/actors/frontend"
 	"fencepost/internal/guard"
 	"fencepost/internal/pgerr"
@@ -76,4 +78,26 @@ func disable(x *execution, s statement) error {
 		x.c.disabled.Delete(db)
 	}
 	return x.done(strings.ToUpper(s.verb()))
+}
+
+// reset is RESET QUERIES [FLEET]. Any other RESET is a driver's, and the console has no session state.
+func reset(x *execution, s statement) error {
+	if len(s.args()) == 0 || !s.args()[0].is("queries") {
+		return x.done("RESET")
+	}
+	sc, err := scope(s, false)
+	switch {
+	case err != nil:
+		return err
+	case !x.cmd.Admin:
+		return pgerr.ConsoleDenied()
+	}
+	x.logCommand(s.text)
+	ctx, cancel := context.WithTimeout(x.ctx, sc.Limit())
+	defer cancel()
+	gaps, err := survey.ResetQueries(ctx, x.ops, sc)
+	for _, gap := range gaps {
+		x.notice(gap)
+	}
+	return x.finish("RESET", err)
 }

@@ -83,6 +83,16 @@ type Row struct {
 	Stories     *story.Book                        // the shard's own, not a copy; nil for a static shard
 }
 
+// Host returns the zero row for a host that the shard does not list.
+func (r *Row) Host(host role.Host) HostRow {
+	for _, h := range r.Hosts {
+		if h.Host == host {
+			return h
+		}
+	}
+	return HostRow{}
+}
+
 // HostRow describes a host of a shard.
 type HostRow struct {
 	election.HostRow

@@ -141,7 +141,8 @@ func TestRules(t *testing.T) {
 var (
 	impureImports = regexp.MustCompile(`^(net|os|io/ioutil|math/rand|crypto/rand|sync|log|runtime|syscall|context|fencepost/internal/eventloop|` +
 		`github\.com/rs/zerolog|github\.com/asynkron/protoactor-go|golang\.org/x/sys)(/|$)`)
-	clock = []string{"Now", "Since", "Until", "After", "AfterFunc", "Sleep", "Tick", "NewTimer", "NewTicker"}
+	impureTypes = regexp.MustCompile(`context\.Context|protoactor|\bchan\b|\bnet\.|admin/(ask|survey)\.Process|shard\.Shard\b|story\.Book`)
+	clock       = []string{"Now", "Since", "Until", "After", "AfterFunc", "Sleep", "Tick", "NewTimer", "NewTicker"}
 )
 
 func checkPurity(s source) (problems []string) {
@@ -443,8 +444,9 @@ func TestPackageDocs(t *testing.T) {
 	}
 }
 
-// A state machine whose steps depend on the order of a map gives different effects for the same events.
-func TestPurePackagesRangeOverNoMap(t *testing.T) {
+// A state machine whose steps depend on the order of a map gives different effects for the same events. And a pure package may use
+// the plain types of an actor's package, but nothing there that talks to the actor.
+func TestPurePackagesRangeOverNoMapAndReachNoActor(t *testing.T) {
 	files := make(map[string][]*ast.File)
 	fset := token.NewFileSet()
 	args := []string{"list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}"}
@@ -481,6 +483,9 @@ func TestPurePackagesRangeOverNoMap(t *testing.T) {
 		}
 		for _, f := range pkg {
 			ast.Inspect(f, func(n ast.Node) bool {
+				if n, ok := n.(*ast.SelectorExpr); ok && impureTypes.MatchString(fmt.Sprint(info.TypeOf(n))) {
+					t.Errorf("%s: a pure package uses %s, of type %s", fset.Position(n.Pos()), n.Sel.Name, info.TypeOf(n))
+				}
 				if n, ok := n.(*ast.RangeStmt); ok {
 					if _, ok := info.TypeOf(n.X).Underlying().(*types.Map); ok {
 						t.Errorf("%s: range over a map in a pure package; range over its sorted keys", fset.Position(n.Pos()))

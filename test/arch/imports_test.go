@@ -18,7 +18,7 @@ var pure = []string{
 	"actors/lane/pool", "actors/lane/grant", "actors/lane/placement", "actors/lane/quick",
 	"actors/shard/known", "actors/shard/hold", "actors/shard/trail/confirmed", "actors/shard/election", "actors/shard/health", "actors/shard/trail", "actors/shard/lost",
 	"actors/barrier/catchup", "actors/barrier/visible", "actors/channels/registry", "actors/frontend/phase", "cluster/evidence", "cluster/readiness",
-	"cluster/roll", "cluster/standing", "cluster/quota",
+	"cluster/roll", "cluster/standing", "cluster/quota", "actors/admin/diagnosis", "actors/admin/prose",
 }
 
 // order is who may import whom: a package may import those on earlier lines. Every package of the product has a place.
@@ -59,7 +59,9 @@ var order = [][]string{
 	{features},
 	{"actors/frontend"},
 	{"actors/admin/locks", "actors/admin/prose", "actors/admin/ask"},
-	{"actors/admin/orders"},
+	{"actors/admin/orders", "actors/admin/survey"},
+	{"actors/admin/diagnosis"},
+	{"actors/admin/show"},
 	{"actors/admin"},
 	{"actors/admin/web/page"},
 	{"actors/admin/web"},

@@ -6,7 +6,6 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/actors/shard"
-	"fencepost/internal/role"
 )
 
 // ShardRef is a shard's name and its actor.
@@ -62,16 +61,6 @@ func (q ShardQuestion) Answers(ctx context.Context) []Described {
 		}
 	}
 	return all
-}
-
-// HostRow returns the zero row for a host that the shard does not list.
-func HostRow(r shard.Row, host role.Host) shard.HostRow {
-	for _, h := range r.Hosts {
-		if h.Host == host {
-			return h
-		}
-	}
-	return shard.HostRow{}
 }
 
 // Shard returns one shard's row, or false if ctx ends first.

@@ -51,7 +51,7 @@ func (x *Command) awaitForgetOutcome(ref ask.ShardRef, before shard.Row) forgetO
 
 func electedAfterForget(before, after shard.Row) forgetOutcome {
 	elected := role.Host(after.View.Elected)
-	was, is := ask.HostRow(before, elected), ask.HostRow(after, elected).Last
+	was, is := before.Host(elected), after.Host(elected).Last
 	text := fmt.Sprintf("%s now gets the writes.", elected)
 	switch {
 	case before.Floor.SystemID != 0 && is.SystemID != before.Floor.SystemID:

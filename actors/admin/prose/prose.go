@@ -79,3 +79,14 @@ func Wrap(text string, width int) []string {
 
 // Printable keeps what clients and servers say from controlling a terminal: all that is no character becomes a space.
 func Printable(s string) string { return safetext.Line(s) }
+
+// LogPosition is an LSN as PostgreSQL writes it.
+func LogPosition(lsn uint64) string { return fmt.Sprintf("%X/%X", lsn>>32, uint32(lsn)) }
+
+// YesNo writes a truth value as the console does.
+func YesNo(b bool) string {
+	if b {
+		return "yes"
+	}
+	return "no"
+}

@@ -10,6 +10,7 @@ import (
 
 	"fencepost/actors/admin"
 	"fencepost/actors/admin/ask"
+	"fencepost/actors/admin/survey"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/guard"
 	"fencepost/internal/metrics"
@@ -30,11 +31,11 @@ func Source(ops admin.Operations, tracer *tracing.Tracer) metrics.Source {
 		sent, dropped := tracer.Counts()
 		f = append(f, metrics.Family{Name: "trace_spans_total", Type: metrics.Counter, Labels: []string{"outcome"},
 			Samples: append(single(float64(sent), "sent"), single(float64(dropped), "dropped")...), Help: "Trace spans, by result: sent to trace_endpoint, or dropped."})
-		shards, fleet, listening := ask.Shards(ops, ops.Shards()...), askFleet(ops), admin.AskChannels(ops)
+		shards, fleet, listening := ask.Shards(ops, ops.Shards()...), askFleet(ops), survey.AskChannels(ops)
 		rows, err := ask.BriefLanes(ctx, ops)
 		f = append(f, metrics.Family{Name: "loops_answered", Type: metrics.Gauge, Samples: single(truth(err == nil)),
 			Help: "1 if every event loop answered this scrape in time; 0 if pools are missing from it."})
-		pools := bound.fold(admin.Pools(rows), ops.Config().Fencepost.MetricsMaxPools, err == nil)
+		pools := bound.fold(survey.Pools(rows), ops.Config().Fencepost.MetricsMaxPools, err == nil)
 		f = append(f, poolFamilies(pools)...)
 		f = append(f, metrics.Family{Name: "pools_summed", Type: metrics.Gauge, Samples: single(float64(len(bound.summed))),
 			Help: "Pools beyond metrics_max_pools. Their sum is reported under the database name (other)."})
@@ -42,7 +43,7 @@ func Source(ops admin.Operations, tracer *tracing.Tracer) metrics.Source {
 		f = append(f, shardFamilies(described)...)
 		f = append(f, readFamilies(pools, described)...)
 		f = append(f, channelFamilies(bound.listeners(listening.Rows(ctx)))...)
-		shapes, _, err := admin.Queries(ctx, ops, admin.Scope{})
+		shapes, _, err := survey.Queries(ctx, ops, survey.Scope{})
 		if err != nil {
 			shapes = nil // sums without a loop would look like a restart
 		}
@@ -82,7 +83,7 @@ func processFamilies(ops admin.Operations) []metrics.Family {
 }
 
 // loginFamilies are TLS handshakes by outcome, and programs that print passwords.
-func loginFamilies(l admin.Logins) []metrics.Family {
+func loginFamilies(l survey.Logins) []metrics.Family {
 	done := metrics.Family{Name: "tls_handshakes_total", Type: metrics.Counter, Labels: []string{"with", "shard"},
 		Help: "TLS handshakes that succeeded, with clients (label with=clients) and with the servers of each shard (with=servers)."}
 	failed := metrics.Family{Name: "tls_handshake_failures_total", Type: metrics.Counter, Labels: []string{"with", "shard", "reason"},

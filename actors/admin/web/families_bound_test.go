@@ -5,15 +5,15 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/actors/admin"
+	"fencepost/actors/admin/survey"
 	"fencepost/actors/admin/web/page"
 	"fencepost/actors/lane"
 )
 
 // somePools has a pool for each letter, with n transactions.
-func somePools(names string, n int) (all []*admin.PoolRow) {
+func somePools(names string, n int) (all []*survey.Pool) {
 	for _, name := range names {
-		all = append(all, &admin.PoolRow{Key: lane.PoolKey{Database: string(name)}, Stats: lane.Stats{Transactions: uint64(n)}})
+		all = append(all, &survey.Pool{Key: lane.PoolKey{Database: string(name)}, Stats: lane.Stats{Transactions: uint64(n)}})
 	}
 	return all
 }

@@ -1,13 +1,13 @@
 package web
 
 import (
-	"fencepost/actors/admin"
 	"fencepost/actors/admin/ask"
+	"fencepost/actors/admin/survey"
 	"fencepost/internal/metrics"
 )
 
 // readFamilies have a pool from its first read on, with all reasons: pools that keep to the primary add nothing to a scrape.
-func readFamilies(pools []*admin.PoolRow, shards []ask.Described) []metrics.Family {
+func readFamilies(pools []*survey.Pool, shards []ask.Described) []metrics.Family {
 	standby := metrics.Family{Name: "pool_standby_reads_total", Type: metrics.Counter, Labels: []string{"database", "user"},
 		Help: "Reads of clients with reads = fresh or lagging that a standby has served."}
 	primary := metrics.Family{Name: "pool_primary_reads_total", Type: metrics.Counter, Labels: []string{"database", "user", "reason"},

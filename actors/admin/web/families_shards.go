@@ -1,8 +1,8 @@
 package web
 
 import (
-	"fencepost/actors/admin"
 	"fencepost/actors/admin/ask"
+	"fencepost/actors/admin/diagnosis"
 	"fencepost/actors/monitor"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/election"
@@ -20,8 +20,8 @@ var shardColumns = []struct {
 	{"floor_timeline", "A server on a timeline below this one gets no writes. A promotion raises the value. It is 0 until Fencepost has seen a timeline.", metrics.Gauge, func(r *shard.Row) float64 { return float64(r.Floor.Timeline) }},
 	{"generation", "Times the console command FORGET has run for the shard. Unlike fencepost_shard_forgets_total, it survives a restart if state_file is set.", metrics.Gauge, func(r *shard.Row) float64 { return float64(r.Floor.Generation) }},
 	{"doubt", "1 while the primary may have changed, so that server connections are checked before writes.", metrics.Gauge, func(r *shard.Row) float64 { return truth(r.Doubt != "") }},
-	{"primary_missing", "1 while no host gets writes; always 0 for a shard that has only replicas.", metrics.Gauge, func(r *shard.Row) float64 { return truth(r.View.Elected == "" && !admin.ReplicasOnly(r)) }},
-	{"writable_servers", "Servers of the shard's cluster that were writable at their last check, including the primary.", metrics.Gauge, func(r *shard.Row) float64 { return float64(len(admin.Writers(r))) }},
+	{"primary_missing", "1 while no host gets writes; always 0 for a shard that has only replicas.", metrics.Gauge, func(r *shard.Row) float64 { return truth(r.View.Elected == "" && !diagnosis.ReplicasOnly(r)) }},
+	{"writable_servers", "Servers of the shard's cluster that were writable at their last check, including the primary.", metrics.Gauge, func(r *shard.Row) float64 { return float64(len(diagnosis.Writers(r))) }},
 	{"primary_connections", "Open connections to the primary. While there is no primary, it counts those to the previous primary.", metrics.Gauge, func(r *shard.Row) float64 { return float64(r.Connections) }},
 	{"elections_total", "Changes of the primary, including to none.", metrics.Counter, func(r *shard.Row) float64 { return float64(r.Counts.Elections) }},
 	{"demotions_total", "Times a writable host was found to have stopped accepting writes.", metrics.Counter, func(r *shard.Row) float64 { return float64(r.Counts.Demotions) }},
@@ -107,7 +107,7 @@ var hostColumns = []struct {
 	{"lag_bytes", "How much of the primary's WAL a standby has not replayed, as of its last check.", func(h *shard.HostRow) (float64, bool) {
 		return float64(h.Lag.Bytes), h.Lag.BytesKnown
 	}},
-	{"left_behind", "1 while a standby gets no reads because it does not follow the primary's timeline.", func(h *shard.HostRow) (float64, bool) { return truth(admin.LeftBehind(*h)), true }},
+	{"left_behind", "1 while a standby gets no reads because it does not follow the primary's timeline.", func(h *shard.HostRow) (float64, bool) { return truth(diagnosis.LeftBehind(*h)), true }},
 }
 
 func hostFamilies(rows []*shard.Row) []metrics.Family {
@@ -130,7 +130,7 @@ func hostFamilies(rows []*shard.Row) []metrics.Family {
 			if r.Static {
 				continue // role any: it has no monitor
 			}
-			roles.Samples = append(roles.Samples, metrics.Sample{Labels: append(labels[:2:2], admin.HostRole(h)), Value: 1})
+			roles.Samples = append(roles.Samples, metrics.Sample{Labels: append(labels[:2:2], diagnosis.HostRole(h)), Value: 1})
 			for j, c := range hostColumns {
 				if v, ok := c.value(h); ok {
 					families[j].Samples = append(families[j].Samples, metrics.Sample{Labels: labels, Value: v})

@@ -8,8 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"fencepost/actors/admin"
 	"fencepost/actors/admin/ask"
+	"fencepost/actors/admin/diagnosis"
+	"fencepost/actors/admin/show"
+	"fencepost/actors/admin/survey"
 )
 
 const routesText = `
@@ -29,9 +31,14 @@ const indexLimit = time.Second
 func (s *Server) index(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), indexLimit)
 	defer cancel()
-	survey := s.survey(ctx, time.Now(), s.showsTexts(r))
+	d := diagnose(survey.Take(ctx, s.ops), s.showsTexts(r))
+	plain(w, http.StatusOK, PlainText(d, s.ops.Version()))
+}
+
+// PlainText draws the first page for a client that is not a browser.
+func PlainText(d *diagnosis.Diagnosis, version string) string {
 	var lines []string
-	for _, f := range survey.Findings {
+	for _, f := range d.Findings {
 		lines = append(lines, f.Headline)
 		for _, fact := range slices.Concat(f.Facts, f.Statements) {
 			lines = append(lines, "  "+fact)
@@ -42,23 +49,23 @@ func (s *Server) index(w http.ResponseWriter, r *http.Request) {
 		}
 		lines = append(lines, "")
 	}
-	if len(survey.Findings) > 0 {
-		lines = append(lines, survey.Console, "")
+	if len(d.Findings) > 0 {
+		lines = append(lines, d.Console, "")
 	}
 	for i := range lines { // A name with a line break must not be able to add a line of advice.
 		lines[i] = strings.ReplaceAll(lines[i], "\n", " ")
 	}
-	lines = append(lines, "Fencepost "+s.ops.Version(), routesText, "Shards")
-	for _, d := range survey.Shards {
-		lines = append(lines, "  "+d.Name+": "+shardInBrief(d.Described))
+	lines = append(lines, "Fencepost "+version, routesText, "Shards")
+	for _, shard := range d.Shards {
+		lines = append(lines, "  "+shard.Name+": "+shardInBrief(shard.Described))
 	}
-	plain(w, http.StatusOK, strings.Join(lines, "\n")+"\n")
+	return strings.Join(lines, "\n") + "\n"
 }
 
 func shardInBrief(d ask.Described) string {
 	switch {
 	case d.Row == nil:
-		return admin.NoAnswer
+		return show.NoAnswer
 	case d.Row.View.Elected == "":
 		return fmt.Sprintf("%s, no primary", d.Row.State)
 	case d.Row.Static:

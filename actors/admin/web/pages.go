@@ -20,7 +20,7 @@ const (
 	frameEvery  = 2 * time.Second
 	maxWatchers = 64
 	// Rows of the first page, and of /pools.
-	livePools, liveStories, liveFindings, listedPools = 25, 20, 10, 2000
+	livePools, liveStories, listedPools = 25, 20, 2000
 
 	contentPolicy = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'"
 )

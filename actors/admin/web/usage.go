@@ -8,7 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"fencepost/actors/admin"
+	"fencepost/actors/admin/show"
+	"fencepost/actors/admin/survey"
 	"fencepost/actors/admin/web/page"
 	"fencepost/internal/metrics"
 	"fencepost/internal/queries"
@@ -42,7 +43,7 @@ func (s *Server) showsTexts(r *http.Request) bool {
 
 // listHolders adds the oldest holders to a page.
 func (s *Server) listHolders(ctx context.Context, st *page.Status, most int) {
-	all, gaps, err := admin.Holders(ctx, s.ops, st.Scope)
+	all, gaps, err := survey.Holders(ctx, s.ops, st.Scope)
 	if st.Problems = append(st.Problems, gaps...); err != nil {
 		st.Problems = append(st.Problems, "The holders are incomplete: "+err.Error())
 	}
@@ -56,7 +57,7 @@ func (s *Server) listHolders(ctx context.Context, st *page.Status, most int) {
 
 // listWaiters adds the clients that have waited longest to the first page.
 func (s *Server) listWaiters(ctx context.Context, st *page.Status) {
-	all, total, err := admin.Waiters(ctx, s.ops)
+	all, total, err := survey.Waiters(ctx, s.ops)
 	if err != nil {
 		st.Problems = append(st.Problems, "The waiting clients are incomplete: "+err.Error())
 	}
@@ -72,7 +73,7 @@ func (s *Server) listWaiters(ctx context.Context, st *page.Status) {
 
 // listQueries adds the heaviest shapes to a page.
 func (s *Server) listQueries(ctx context.Context, st *page.Status, most int) {
-	all, gaps, err := admin.Queries(ctx, s.ops, st.Scope)
+	all, gaps, err := survey.Queries(ctx, s.ops, st.Scope)
 	if st.Problems = append(st.Problems, gaps...); err != nil {
 		st.Problems = append(st.Problems, "The queries are incomplete: "+err.Error())
 	}
@@ -97,7 +98,7 @@ func (s *Server) usagePage(name, title string, most int, list func(context.Conte
 			return
 		}
 		st := s.blank(s.showsTexts(r))
-		st.Headline, st.Scope = title, admin.Scope{Fleet: st.InFleet && r.URL.Query().Has("fleet"), ByApplication: r.URL.Query().Get("by") == "application"}
+		st.Headline, st.Scope = title, survey.Scope{Fleet: st.InFleet && r.URL.Query().Has("fleet"), ByApplication: r.URL.Query().Get("by") == "application"}
 		list(ctx, st, most)
 		<-busy
 		s.render(w, name, st)
@@ -115,7 +116,7 @@ func shapeFamilies(all []queries.Row) []metrics.Family {
 	counter := func(name, help string, value func(*queries.Row) float64) metrics.Family {
 		f := metrics.Family{Name: "query_" + name + "_total", Type: metrics.Counter, Labels: []string{"database", "user", "query_id"}, Help: help}
 		for _, r := range top {
-			f.Samples = append(f.Samples, single(value(r), r.Database, r.User, admin.QueryID(r.ID))...)
+			f.Samples = append(f.Samples, single(value(r), r.Database, r.User, show.QueryID(r.ID))...)
 		}
 		return f
 	}
@@ -124,7 +125,7 @@ func shapeFamilies(all []queries.Row) []metrics.Family {
 	named := map[uint64]bool{}
 	for _, r := range top {
 		if text := []rune(r.Query); !named[r.ID] {
-			named[r.ID], texts.Samples = true, append(texts.Samples, single(1, admin.QueryID(r.ID), string(text[:min(len(text), labelText)]))...)
+			named[r.ID], texts.Samples = true, append(texts.Samples, single(1, show.QueryID(r.ID), string(text[:min(len(text), labelText)]))...)
 		}
 	}
 	return []metrics.Family{

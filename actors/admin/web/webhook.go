@@ -13,6 +13,7 @@ import (
 
 	"fencepost/actors/admin"
 	"fencepost/actors/admin/ask"
+	"fencepost/actors/admin/show"
 	"fencepost/actors/shard/election"
 	notices "fencepost/actors/shard/source"
 	"fencepost/internal/config"
@@ -116,7 +117,7 @@ func (h *webhook) serve(w http.ResponseWriter, r *http.Request) (status int, tex
 	receipt, ok := ask.Await(ctx, reply)
 	switch {
 	case !ok:
-		return http.StatusServiceUnavailable, admin.NoAnswer
+		return http.StatusServiceUnavailable, show.NoAnswer
 	case receipt.Rejected != "":
 		return http.StatusConflict, receipt.Rejected
 	}

@@ -12,5 +12,5 @@
 //   - Judge turns the Facts into a Verdict, by one table of rules (rules.go).
 //
 // To add a rule, add a field to Facts, fill it in Contest.Facts, and add a row to the table and to docs/two-primaries.md.
-// What only the election knows needs a field in Shard or Server too. actors/admin/explain.go sums the rules up for the operator.
+// What only the election knows needs a field in Shard or Server too. actors/admin/diagnosis/explain.go sums the rules up for the operator.
 package hold

@@ -10,8 +10,10 @@ import (
 	"sync"
 	"time"
 
-	"fencepost/actors/admin"
+	"fencepost/actors/admin/diagnosis"
 	"fencepost/actors/admin/prose"
+	"fencepost/actors/admin/show"
+	"fencepost/actors/admin/survey"
 	"fencepost/actors/frontend"
 	"fencepost/actors/shard/story"
 	"fencepost/internal/queries"
@@ -30,7 +32,7 @@ var sources embed.FS
 var templates = sync.OnceValue(func() *template.Template {
 	return template.Must(template.New("").Funcs(template.FuncMap{"picture": inline, "title": prose.Title, "summary": prose.Summary, "since": since, "sentence": sentence,
 		"tone": tone, "heading": prose.Heading, "commands": commands, "withUnit": withUnit,
-		"duration": prose.Duration, "utc": prose.UTC, "lastWord": lastWord, "pause": pause, "queryID": admin.QueryID, "percent": percent}).ParseFS(sources, "*.html"))
+		"duration": prose.Duration, "utc": prose.UTC, "lastWord": lastWord, "pause": pause, "queryID": show.QueryID, "percent": percent}).ParseFS(sources, "*.html"))
 })
 
 // Status is everything that a page shows.
@@ -39,22 +41,22 @@ type Status struct {
 	Root          string // the way from this page to the first one, so that a proxy may add a prefix
 	At            time.Time
 	Headline      string
-	Findings      []*admin.Finding // the most urgent first
-	MoreFindings  int              // that are left out
-	Console       string           // how to reach the admin console
-	Problems      []string         // why a list is incomplete
+	Findings      []*diagnosis.Finding // the most urgent first
+	MoreFindings  int                  // that are left out
+	Console       string               // how to reach the admin console
+	Problems      []string             // why a list is incomplete
 	Shards        []Shard
 	Stories       []story.Story // newest first
-	Fleet         []admin.Row   // SHOW FLEET
+	Fleet         []show.Row    // SHOW FLEET
 	Charts        []Chart
 	Pools         []Pool
-	AllPools      int         // Pools may have fewer
-	Reads         []admin.Row // SHOW READS
-	AllReads      int         // Reads may have fewer
+	AllPools      int        // Pools may have fewer
+	Reads         []show.Row // SHOW READS
+	AllReads      int        // Reads may have fewer
 
-	Texts, InFleet, Tracks bool        // statements may be shown; there is a fleet; track_queries
-	Scope                  admin.Scope // of what follows
-	Holders                []admin.Holder
+	Texts, InFleet, Tracks bool         // statements may be shown; there is a fleet; track_queries
+	Scope                  survey.Scope // of what follows
+	Holders                []survey.Holder
 	Queries                []queries.Row
 	AllHolders, AllQueries int // these may have fewer
 	Waiters                []frontend.WaiterRow
@@ -63,20 +65,10 @@ type Status struct {
 
 // Shard is a shard's row of SHOW SHARDS, its hosts in brief, its rows of SHOW REPLICATION, and its explanation.
 type Shard struct {
-	Row         admin.Row
-	Hosts       []Host
-	Replication []admin.Row
+	Row         show.Row
+	Hosts       []diagnosis.Host
+	Replication []show.Row
 	Explanation []prose.Topic
-}
-
-// Host is what an operator needs to know of a host at first sight. What is unknown is "".
-type Host struct {
-	Address       string
-	Name          string // in the settings, if that is not the address
-	Role          string
-	Lag, LagBytes string
-	State         string
-	Tone          story.Tone // of State
 }
 
 // Pool has figures of SHOW POOLS and SHOW LATENCY, and charts.

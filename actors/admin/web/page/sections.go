@@ -3,7 +3,7 @@ package page
 import (
 	"slices"
 
-	"fencepost/actors/admin"
+	"fencepost/actors/admin/diagnosis"
 	"fencepost/actors/shard/story"
 )
 
@@ -12,8 +12,8 @@ func (s *Status) Sections() []string {
 	var wanted, sections []string
 	for _, f := range s.Findings {
 		wanted = append(wanted, string(f.Subject))
-		if f.Subject == admin.AboutHolders {
-			wanted = append(wanted, string(admin.AboutPools))
+		if f.Subject == diagnosis.AboutHolders {
+			wanted = append(wanted, string(diagnosis.AboutPools))
 		}
 	}
 	// Holders come and go with each update. At the end of the page that moves nothing else.
@@ -28,10 +28,7 @@ func (s *Status) Sections() []string {
 	return sections
 }
 
-// tone is the colour of a finding.
-func tone(f *admin.Finding) story.Tone {
-	if f.Urgency <= admin.Outage {
-		return story.Away
-	}
-	return story.Doubted
+// tone is the class that gives a severity its colour.
+func tone(severity diagnosis.Severity) story.Tone {
+	return map[diagnosis.Severity]story.Tone{diagnosis.Critical: story.Away, diagnosis.Warning: story.Doubted}[severity]
 }

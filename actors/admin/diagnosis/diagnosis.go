@@ -1,0 +1,55 @@
+// Package diagnosis decides what is wrong and what to do about it. The status page, its plain text, fencepost explain and
+// fencepost top only draw its result, so they cannot disagree (docs/dev/decisions/0111-one-diagnosis.md).
+//
+// The package is pure. All that it knows, the time too, is in the survey that it is given, and it does not change that survey.
+package diagnosis
+
+import (
+	"slices"
+
+	"fencepost/actors/admin/prose"
+	"fencepost/actors/admin/survey"
+)
+
+// Diagnosis is what a survey means.
+type Diagnosis struct {
+	Findings []*Finding // the most urgent first
+	Console  string     // how to reach the admin console, on which their steps run
+	Shards   []Shard    // in the order of their findings, then by name
+}
+
+// Shard is a surveyed shard with its description for people.
+type Shard struct {
+	*survey.Shard
+	Hosts       []Host
+	Explanation []prose.Topic
+}
+
+// Diagnose runs all checks. Their order matters, because a later check may leave out what an earlier finding explains.
+func Diagnose(s *survey.Survey) *Diagnosis {
+	var found findings
+	found.checkProcess(s)
+	found.checkFleet(s.Fleet, s.At)
+	full := crowds(s)
+	var shards []Shard
+	for i := range s.Shards {
+		shard := &s.Shards[i]
+		found.checkShard(shard, s)
+		found.checkPools(shard.Name, s, full)
+		found.blameSlowPrimary(shard)
+		shards = append(shards, Shard{Shard: shard, Hosts: hostsInBrief(shard.Row), Explanation: explain(shard, s)})
+	}
+	found.checkErrors(s.Errors, s.Shards, s.At)
+	found.tellWritesIfCutOff(s.Shards)
+	found.sort()
+	slices.SortStableFunc(shards, func(a, b Shard) int { return found.rank(a.Name) - found.rank(b.Name) })
+	return &Diagnosis{Findings: found, Console: howToReachConsole(s.Console), Shards: shards}
+}
+
+// Headline is that of the most urgent finding, or says that there is none.
+func (d *Diagnosis) Headline() string {
+	if len(d.Findings) == 0 {
+		return "All shards are healthy"
+	}
+	return d.Findings[0].Headline
+}

@@ -1,0 +1,174 @@
+package diagnosis
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"fencepost/actors/admin/prose"
+	"fencepost/actors/admin/survey"
+	"fencepost/actors/lane"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/senterrors"
+)
+
+// This file reports the errors that clients have got (docs/dev/decisions/0077-findings-and-lost-commits.md).
+
+const (
+	// errorLasts is how long after an error its cause is taken to persist.
+	errorLasts = 15 * time.Second
+	// leastRoutineErrors is how often a routine error must occur to be reported. One mistyped password can cause two.
+	leastRoutineErrors = 3
+	// maxErrorKinds bounds the kinds of failures that are reported, and those of routine errors.
+	maxErrorKinds = 5
+)
+
+// errorSeries is the errors of one kind on one shard, or of one kind before clients had a pool.
+type errorSeries struct {
+	entries []senterrors.Entry // the oldest first
+	// current counts those of them whose cause is taken to persist.
+	current int
+	// cause is the finding that says why these clients waited in vain, if there is one.
+	cause *Finding
+	// isPartial is set if the log has had to drop errors.
+	isPartial bool
+	// endedWithElection is set if the shard has got its primary after the last of them.
+	endedWithElection bool
+}
+
+// checkErrors adds a finding for each of the commonest errors. It runs after the checks of shards and pools.
+func (all *findings) checkErrors(recent senterrors.Recent, shards []survey.Shard, now time.Time) {
+	elected := map[string]time.Time{}
+	for _, s := range shards {
+		if s.Row != nil && s.Row.View.Elected != "" {
+			elected[s.Name] = s.Row.View.Since
+		}
+	}
+	failures := groupErrors(recent.Failures, all.findCause, elected, now)
+	for _, s := range failures[:min(len(failures), maxErrorKinds)] {
+		switch {
+		case s.cause != nil:
+			s.cause.clients += s.current
+			s.cause.fact("%s It says: %s.", s.howOften(now), s.example().Message)
+		case s.current > 0:
+			all.addErrors(ClientsWait, s, now)
+		default:
+			all.addErrors(Past, s, now)
+		}
+	}
+	noCause := func(*senterrors.Entry) *Finding { return nil }
+	routine := slices.DeleteFunc(groupErrors(recent.Routine, noCause, elected, now), func(s *errorSeries) bool {
+		return s.current == 0 || len(s.entries) < leastRoutineErrors
+	})
+	for _, s := range routine[:min(len(routine), maxErrorKinds)] {
+		all.addErrors(RepeatedErrors, s, now)
+	}
+}
+
+// findCause returns the finding that says why the recipient's shard or pool keeps its clients waiting, or that the process stops.
+// It returns nil if there is none.
+func (all *findings) findCause(e *senterrors.Entry) *Finding {
+	pool := lane.PoolKey{Database: e.Database, ServerUser: e.ServerUser}
+	tellsOfShutdown := e.Message == pgerr.Shutdown().Message || e.Message == pgerr.ShutdownLogin().Message
+	for _, f := range *all {
+		isOfItsShard := e.Shard != "" && f.Shard == e.Shard
+		keepsWaiting := isOfItsShard && (f.stopsShard || f.queue == pool)
+		if keepsWaiting || f.isShutdown && tellsOfShutdown {
+			return f
+		}
+	}
+	return nil
+}
+
+// groupErrors returns the commonest series first. elected has the time since which each shard has had its primary.
+func groupErrors(entries []senterrors.Entry, findCause func(*senterrors.Entry) *Finding, elected map[string]time.Time, now time.Time) []*errorSeries {
+	type likeness struct {
+		shard, kind string
+		cause       *Finding
+	}
+	byLikeness := map[likeness]*errorSeries{}
+	var all []*errorSeries
+	for i := range entries {
+		e := &entries[i]
+		key := likeness{e.Shard, e.Kind, findCause(e)}
+		s := byLikeness[key]
+		if s == nil {
+			s = &errorSeries{cause: key.cause, isPartial: len(entries) == senterrors.Capacity}
+			byLikeness[key] = s
+			all = append(all, s)
+		}
+		s.entries = append(s.entries, *e)
+		s.endedWithElection = e.At.Before(elected[e.Shard])
+		if now.Sub(e.At) < errorLasts && !s.endedWithElection {
+			s.current++
+		}
+	}
+	slices.SortStableFunc(all, func(a, b *errorSeries) int { return cmp.Or(b.current-a.current, len(b.entries)-len(a.entries)) })
+	return all
+}
+
+func (all *findings) addErrors(urgency Urgency, s *errorSeries, now time.Time) {
+	e := s.example()
+	verb := "get an error"
+	if urgency == Past {
+		verb = "got an error in the last minute"
+	}
+	f := all.add(urgency, AboutPools, e.Shard, fmt.Sprintf("%s %s: %s", s.recipients(), verb, strings.TrimSuffix(e.Message, ".")))
+	f.clients = s.current
+	f.fact("%s", s.howOften(now))
+	if e.FullText != "" {
+		f.Statements = []string{"The whole error: " + e.FullText}
+	}
+	switch {
+	case s.endedWithElection: // The hint was written for a shard without this primary, and may advise a promotion.
+		f.step("Fencepost has found the shard's primary since. Check that the application has recovered.")
+	case e.Advice != "":
+		f.step("%s", e.Advice)
+	}
+	f.step(`To find the clients, search Fencepost's log for "error sent to client" (log_pooler_errors), or the application's log for the error.`)
+}
+
+func (s *errorSeries) countByRecipient() map[senterrors.Recipient]int {
+	counts := map[senterrors.Recipient]int{}
+	for i := range s.entries {
+		counts[s.entries[i].Recipient]++
+	}
+	return counts
+}
+
+// example is the latest error of the user and database that have got the most.
+func (s *errorSeries) example() *senterrors.Entry {
+	counts := s.countByRecipient()
+	most := slices.Max(slices.Collect(maps.Values(counts)))
+	i := len(s.entries) - 1
+	for counts[s.entries[i].Recipient] < most {
+		i--
+	}
+	return &s.entries[i]
+}
+
+// recipients quotes the names, because a client that has not logged in can make them up.
+func (s *errorSeries) recipients() string {
+	e := s.example()
+	if e.User == "" {
+		return "New connections"
+	}
+	text := fmt.Sprintf("Clients of database %.63q (user %.63q)", e.Database, e.User)
+	if len(s.countByRecipient()) > 1 {
+		text += " and others"
+	}
+	return text
+}
+
+func (s *errorSeries) howOften(now time.Time) string {
+	last := &s.entries[len(s.entries)-1]
+	times := prose.Count(len(s.entries), "time")
+	if s.isPartial {
+		times = "at least " + times
+	}
+	return fmt.Sprintf("This process has sent an error with SQLSTATE %s %s in the last minute, most recently %s ago.",
+		last.Code, times, prose.Duration(max(now.Sub(last.At), time.Millisecond)))
+}

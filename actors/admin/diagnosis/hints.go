@@ -1,0 +1,51 @@
+package diagnosis
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"fencepost/actors/monitor"
+	"fencepost/actors/shard"
+	"fencepost/internal/pgerr"
+)
+
+// Hint is what an operator can do about a shard, also about one that is served: without its monitor a failover is noticed late, and writes
+// wait for a fence each.
+func Hint(r *shard.Row) string {
+	if r.View.Hint != "" {
+		return strings.TrimSpace(r.View.Hint + " " + sourceHint(r))
+	}
+	for _, h := range r.Hosts {
+		if h.Monitor == monitor.Rejected || h.Monitor == monitor.Up && h.MonitorCode != "" {
+			return monitorHint(&h)
+		}
+	}
+	return cmp.Or(sourceHint(r), standbyHint(r))
+}
+
+// monitorHint is what to do about a host that refuses the login of its monitor.
+func monitorHint(h *shard.HostRow) string {
+	refusal := fmt.Sprintf("%s refuses the login for monitoring (%s)", h.Host, cmp.Or(h.MonitorErr, h.MonitorCode))
+	isFaultOfServer := pgerr.IsAboutHBA(h.MonitorCode, h.MonitorErr) || h.MonitorCode == pgerr.TooManyConnections
+	switch {
+	case strings.Contains(h.MonitorErr, pgerr.NotSupportedByFencepost):
+		return refusal + ": give it another method in the server's pg_hba.conf."
+	case isFaultOfServer:
+		return refusal + ". " + pgerr.LoginAdvice(h.MonitorCode, h.MonitorErr)
+	}
+	return refusal + ": set monitor_user and monitor_password of the shard."
+}
+
+// sourceHint names a source that the shard does not follow; "" if there is none.
+func sourceHint(r *shard.Row) string {
+	for _, s := range r.Sources {
+		switch {
+		case s.Failure != "":
+			return fmt.Sprintf("Source %s gives no usable answer: %s.", s.Name, s.Failure)
+		case s.Ignored != "":
+			return fmt.Sprintf("Source %s %s, and is not followed: %s.", s.Name, s.Notice, s.Ignored)
+		}
+	}
+	return ""
+}

@@ -1,0 +1,38 @@
+package diagnosis
+
+import (
+	"cmp"
+	"fmt"
+
+	"fencepost/actors/admin/survey"
+)
+
+// checkProcess adds what is wrong with this process itself.
+func (all *findings) checkProcess(s *survey.Survey) {
+	if s.LoopsError != "" {
+		f := all.add(ClientsWait, AboutPools, "", "An event loop is stuck or overloaded")
+		f.fact("The pools are incomplete: %s.", s.LoopsError)
+		f.step("Read SHOW LOOPS and Fencepost's log, and check the load of this machine.")
+	}
+	if s.FleetError != "" {
+		all.add(Degraded, AboutFleet, "", "The part of Fencepost that tracks the fleet does not answer").step("Read Fencepost's log.")
+	}
+	if s.IsDraining {
+		f := all.add(ClientsWait, AboutHolders, "", "This process is draining")
+		f.isShutdown = true
+		f.step("Wait for it to end, which can take drain_linger and drain_timeout. On its Unix socket, SHOW CLIENTS lists who is still connected.")
+	}
+	if s.IsSuspended {
+		f := all.add(ClientsWait, AboutPools, "", "This process is suspended, so all its clients wait")
+		f.step("Find out who ran SUSPEND, because maintenance may be under way. When it is over, RESUME lets the clients go on.")
+	}
+}
+
+// howToReachConsole gives the psql command. It names none of admin_users, because the status page may need no password.
+func howToReachConsole(c survey.Console) string {
+	const opening = "To open the admin console, run this on Fencepost's machine"
+	if c.SocketDir != "" {
+		return fmt.Sprintf("%s, as the system user that runs Fencepost: psql -h %s -p %d -U fencepost fencepost", opening, c.SocketDir, c.Port)
+	}
+	return fmt.Sprintf("%s, with a USER from admin_users: psql -h %s -p %d -U USER fencepost", opening, cmp.Or(c.Host, "localhost"), c.Port)
+}

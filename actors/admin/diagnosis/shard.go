@@ -1,0 +1,337 @@
+package diagnosis
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"fencepost/actors/admin/prose"
+	"fencepost/actors/admin/survey"
+	"fencepost/actors/monitor"
+	"fencepost/actors/shard"
+	"fencepost/actors/shard/election"
+	"fencepost/actors/shard/health"
+	"fencepost/actors/shard/lost"
+	"fencepost/cluster/readiness"
+	"fencepost/internal/role"
+)
+
+// A standby is far behind from either of these lags on. The time is that of the alert FencepostStandbyLags.
+const (
+	farBehindTime  = 30 * time.Second
+	farBehindBytes = 1 << 30
+)
+
+// shardDiagnosis finds what is wrong with one shard.
+type shardDiagnosis struct {
+	*shard.Row
+	survey *survey.Survey
+	found  *findings
+	now    time.Time
+	// isCutOff is set if this member hears too little of its fleet to know that a server is down.
+	isCutOff bool
+}
+
+// checkShard adds the findings of a shard. It runs after checkFleet.
+func (all *findings) checkShard(described *survey.Shard, s *survey.Survey) {
+	if described.Row == nil {
+		f := all.add(Outage, AboutShards, described.Name, "Shard "+described.Name+" does not answer")
+		f.fact("The part of Fencepost that tracks this shard did not answer in time, so its state is unknown.")
+		f.step("Read Fencepost's log.")
+		return
+	}
+	d := shardDiagnosis{Row: described.Row, found: all, now: s.At, survey: s}
+	d.isCutOff = slices.ContainsFunc(*all, func(f *Finding) bool { return f.Urgency == CutOff })
+	d.lostCommits()
+	before := len(*all)
+	d.primary()
+	d.lostRoute()
+	stopsClients := d.View.Elected == "" || !d.View.Unanswered.IsZero()
+	if stopsClients && len(*all) > before {
+		(*all)[len(*all)-1].stopsShard = true
+	}
+	d.remainingHints()
+	for i := range d.Hosts {
+		d.farBehind(&d.Hosts[i])
+		d.silentHost(&d.Hosts[i])
+	}
+}
+
+func (d shardDiagnosis) add(urgency Urgency, predicate string) *Finding {
+	return d.found.add(urgency, AboutShards, d.Name, "Shard "+d.Name+" "+predicate)
+}
+
+// serves reports whether nothing keeps a shard's clients from its servers.
+func serves(r *shard.Row) bool {
+	hasSoundPrimary := r.View.Elected != "" && r.Doubt == "" && r.State == health.Healthy
+	return hasSoundPrimary || ReplicasOnly(r)
+}
+
+// withheldPrimary is the host that won the election while the view hides it, for a switchover or for the fleet; "" for none.
+func withheldPrimary(r *shard.Row) string {
+	i := slices.IndexFunc(r.Hosts, func(h shard.HostRow) bool { return h.Elected })
+	if i < 0 || r.View.Elected != "" {
+		return ""
+	}
+	return string(r.Hosts[i].Host)
+}
+
+func (d shardDiagnosis) primary() {
+	switch {
+	case ReplicasOnly(d.Row):
+		if len(d.View.Standbys) == 0 {
+			d.add(Outage, "has no standby that is available for reads").step("Read each host's note in SHOW REPLICATION.")
+		}
+	case d.Held.Contested():
+		d.twoPrimaries()
+	case d.Held.Candidate != "":
+		d.barredCopy()
+	case withheldPrimary(d.Row) != "":
+		f := d.add(Outage, "has stopped writes to its primary")
+		f.fact("%s gets no writes: %s.", withheldPrimary(d.Row), d.View.Explanation.Tell(d.now))
+		f.step("%s", cmp.Or(Hint(d.Row), "Finish the switchover if one is under way; else look for missing members in SHOW FLEET."))
+	case d.View.Elected == "":
+		d.noPrimary()
+	default:
+		if d.View.ServesReadOnly {
+			d.readOnlyPrimary(d.View.Elected)
+		}
+		d.severalWriters()
+		d.doubt()
+	}
+}
+
+// detour returns the members that have the primary which this one has lost, or nil.
+func (d shardDiagnosis) detour() *readiness.Detour {
+	i := slices.IndexFunc(d.survey.Readiness.Detours, func(detour readiness.Detour) bool { return detour.Shard == d.Name })
+	if i < 0 {
+		return nil
+	}
+	return &d.survey.Readiness.Detours[i]
+}
+
+func (d shardDiagnosis) lostRoute() {
+	detour := d.detour()
+	if detour == nil {
+		return
+	}
+	writer := detour.Writers[0].Name
+	f := d.add(LostRoute, "has a primary that works for member "+writer+", but not for this one")
+	f.fact("This member refuses the logins that need that primary, so that they try another member.")
+	if d.survey.Readiness.Unready {
+		f.fact("Its /readyz returns 503.")
+	} else {
+		f.fact("It stays ready, because no member with that primary serves everything that this one does.")
+	}
+	f.step("Promote nothing. Compare SHOW REPLICATION here and at %s, and check the network from this machine to the primary.", writer)
+	f.step("If the repair takes long, stop this member, so that its connected clients move too.")
+}
+
+// noPrimary advises a promotion only if no server that may be the primary answers.
+func (d shardDiagnosis) noPrimary() {
+	if d.View.Reader != "" {
+		d.readOnlyPrimary(d.View.Reader)
+		return
+	}
+	f := d.add(Outage, "has no primary")
+	f.fact("This process has had no server to write to for %s. Reason: %s.", prose.Duration(d.now.Sub(d.View.Since)), withoutJargon(d.View.Why))
+	running := d.runningCandidate()
+	switch {
+	case d.isCutOff, d.detour() != nil:
+		f.step("Promote nothing until you have checked from another machine: the primary may be working for the other members.")
+		if hint := Hint(d.Row); hint != "" {
+			f.step("%s", hint)
+		}
+	case running != nil:
+		d.adviseOnRunningCandidate(f, running)
+		return
+	case Hint(d.Row) != "":
+		f.step("%s", Hint(d.Row))
+	case len(d.Sources) > 0:
+		f.step("Check the cluster manager and SHOW SOURCES. Promote only through the manager.")
+	default:
+		f.step("Check from another machine that the primary is down, and that no other server was promoted. Then start it again if you can: that loses no commits.")
+		f.step("Otherwise make sure that it stays stopped, keep its data, and promote a standby. Commits that the standby has not received will be missing. " +
+			"Fencepost follows the promotion by itself.")
+	}
+	d.nameBestStandby(f)
+}
+
+// runningCandidate returns a host that answers and may be the primary, or nil. One that refuses logins may have been promoted unseen.
+func (d shardDiagnosis) runningCandidate() *shard.HostRow {
+	for i := range d.Hosts {
+		h := &d.Hosts[i]
+		if h.Role == election.Replica || h.Foreign {
+			continue
+		}
+		wasPrimary := h.Last.Verdict.OutOfRecovery() && h.Last.Timeline >= d.Floor.Timeline
+		stillAnswers := !IsSilent(h) && !h.Late || h.Monitor == monitor.Starting
+		if h.Monitor == monitor.Rejected || wasPrimary && stillAnswers {
+			return h
+		}
+	}
+	return nil
+}
+
+func (d shardDiagnosis) adviseOnRunningCandidate(f *Finding, h *shard.HostRow) {
+	if h.Monitor == monitor.Rejected || h.Monitor == monitor.Starting {
+		f.Headline += fmt.Sprintf(", and %s refuses Fencepost's login: %s", h.Host, serverWords(h))
+	}
+	if hint := Hint(d.Row); hint != "" {
+		f.step("%s", hint)
+	}
+	f.step("Promote nothing until you have checked %s and read its log. It is running, and may be the primary.", h.Host)
+	if len(d.Sources) > 0 {
+		f.step("Check the cluster manager and SHOW SOURCES.")
+	}
+}
+
+// serverWords is the error of a host's monitor, without what the driver has put around the server's message.
+func serverWords(h *shard.HostRow) string {
+	words := h.MonitorErr
+	if _, message, found := strings.Cut(words, "FATAL: "); found {
+		words = message
+	}
+	words, _, _ = strings.Cut(words, " (SQLSTATE ")
+	return prose.Printable(words)
+}
+
+func (d shardDiagnosis) readOnlyPrimary(host string) {
+	f := d.add(Outage, "takes no writes, because its primary "+host+" is set to read-only")
+	f.fact("The server runs and is not a standby, but default_transaction_read_only is on.")
+	if d.View.Hint != "" {
+		f.step("%s", Hint(d.Row))
+	}
+	f.step("Find out who set it, and why. It may protect a disk that is nearly full, or be part of a switchover. " +
+		"The column sourcefile of pg_settings says where it is set.")
+	f.step("When writes are safe, turn it off there, for example with ALTER SYSTEM RESET default_transaction_read_only; and then SELECT pg_reload_conf(); " +
+		"Writes resume by themselves.")
+	f.step("Promote nothing: the primary is running.")
+}
+
+func (d shardDiagnosis) nameBestStandby(f *Finding) {
+	if best := furthestAhead(d.Row); best != "" {
+		f.fact("%s", best)
+	}
+}
+
+func (d shardDiagnosis) severalWriters() {
+	if len(Writers(d.Row)) < 2 {
+		return
+	}
+	var names []string
+	for i := range d.Hosts {
+		h := &d.Hosts[i]
+		if HostRole(h) == roleWritable && !d.isAliasOfPrimary(h) {
+			names = append(names, string(h.Host))
+		}
+	}
+	f := d.add(Outage, "has more than one writable server")
+	f.fact("Fencepost writes only to the primary %s. Clients that bypass it can also write to %s.", d.View.Elected, strings.Join(names, " and "))
+	if d.View.Hint != "" {
+		f.step("%s", Hint(d.Row))
+		return
+	}
+	f.step("Stop all writable servers but the primary. Save their data before you rewind them: they may have commits that the primary lacks.")
+}
+
+// isAliasOfPrimary reports whether a host is the primary, perhaps under a second address.
+func (d shardDiagnosis) isAliasOfPrimary(h *shard.HostRow) bool {
+	return slices.ContainsFunc(d.Hosts, func(other shard.HostRow) bool { return other.Elected && other.Last.SameServer(h.Last) })
+}
+
+func (d shardDiagnosis) doubt() {
+	if serves(d.Row) {
+		return
+	}
+	f := d.add(ClientsWait, "is not sure that its primary works")
+	f.fact("Each write waits for a check of %s. Reason: %s.", d.View.Elected, cmp.Or(d.Doubt, d.StateReason))
+	if h := d.Host(role.Host(d.View.Elected)); h.Monitor == monitor.Rejected {
+		f.Headline += ", because it refuses Fencepost's login: " + serverWords(&h)
+		f.step("%s", Hint(d.Row))
+		return
+	}
+	f.step("If this lasts, check the load of %s and the network to it. Do not promote a standby while it may still be running.", d.View.Elected)
+	if d.State != health.Healthy {
+		d.nameBestStandby(f)
+	}
+}
+
+// remainingHints reports a standby that is left behind, and the hint of SHOW SHARDS unless a finding has it already.
+func (d shardDiagnosis) remainingHints() {
+	if hint := standbyHint(d.Row); hint != "" {
+		d.add(Degraded, "has a standby that is left behind").step("%s", hint)
+	}
+	hint := d.hint()
+	isTold := slices.ContainsFunc(*d.found, func(f *Finding) bool { return f.Shard == d.Name && slices.Contains(f.Steps, hint) })
+	if hint != "" && !isTold {
+		d.add(Degraded, "needs an operator").step("%s", hint)
+	}
+}
+
+// FarBehind reports whether a standby that follows the primary lags enough to need an operator.
+func FarBehind(h *shard.HostRow) bool {
+	if HostRole(h) != roleStandby || h.Lag.Astray != "" {
+		return false
+	}
+	return h.Lag.Time >= farBehindTime || h.Lag.Bytes >= farBehindBytes || h.ExceedsMaxLag
+}
+
+func (d shardDiagnosis) farBehind(h *shard.HostRow) {
+	if !FarBehind(h) {
+		return
+	}
+	f := d.add(Degraded, fmt.Sprintf("has a standby that is far behind: %s", h.Host))
+	f.fact("It is at least %s and %s of WAL behind the primary.", prose.Duration(h.Lag.Time), prose.Bytes(h.Lag.Bytes))
+	unreplayed := h.Last.LagBytes
+	if 2*unreplayed >= h.Lag.Bytes {
+		received := "all"
+		if unreplayed < h.Lag.Bytes {
+			received = prose.Bytes(unreplayed)
+		}
+		f.fact("It has received %s of that WAL but has not replayed it.", received)
+		f.step("On the standby, check pg_is_wal_replay_paused(), recovery_min_apply_delay, long queries in pg_stat_activity, and the load of its disk. " +
+			"If replay is paused, find out why before you resume it.")
+	} else {
+		f.fact("It has not received most of that WAL, so its replication connection is slow or broken.")
+		f.step("Read the standby's log, and check its primary_conninfo and pg_stat_replication on the primary.")
+	}
+	f.step("Do not switch over to it until it has caught up. If the primary fails, promote the standby that has received the most WAL.")
+	if h.Reads {
+		f.fact("It is still available for reads, so clients that read from it can get old data.")
+		f.step(`To stop these reads, give the shard a limit in Fencepost's settings, such as max_lag_time = "10s", and run RELOAD;`)
+	} else {
+		f.fact("It gets no reads.")
+	}
+}
+
+// IsSilent reports whether a host has failed since its last answer, or has not answered a probe for long.
+func IsSilent(h *shard.HostRow) bool {
+	const longSilence = 10 * time.Second
+	return HostRole(h) == RoleUnknown && !h.Pending || h.Late && h.Age >= longSilence
+}
+
+func (d shardDiagnosis) silentHost(h *shard.HostRow) {
+	hasLostCommits := slices.ContainsFunc(d.LostCommits, func(l lost.Failover) bool { return l.From == h.Host })
+	if !serves(d.Row) || !IsSilent(h) || h.Monitor == monitor.Rejected || hasLostCommits {
+		return
+	}
+	f := d.add(Degraded, fmt.Sprintf("has a host that does not answer: %s", h.Host))
+	if why := cmp.Or(h.MonitorErr, h.Failure.Why); why != "" {
+		f.fact("Its last error: %s.", why)
+	}
+	if d.isCutOff {
+		f.step("Check it from another machine, and leave it in Fencepost's hosts setting. It may have become the primary without this member's knowledge.")
+		return
+	}
+	if h.Last.Verdict == role.InRecovery {
+		f.step("It was a standby. Check that it runs, and that this machine can reach it.")
+	} else {
+		// The absence of a warning proves nothing, since commits after the last probe are unknown.
+		f.step("If it was the primary, copy its data directory before you rewind or rebuild it: it may have commits that no other server has.")
+		f.step("If it is down, bring it back as a standby, not as a primary. If it runs, check the network to it, and whether it was promoted.")
+	}
+	f.step("If it is gone for good, remove it from Fencepost's hosts setting.")
+}

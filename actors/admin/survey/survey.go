@@ -1,0 +1,142 @@
+// Package survey gathers the state of this process from its actors. Take returns it as one plain value, which package diagnosis judges
+// and the views draw. The other functions gather single parts, for SHOW and the metrics. Nothing here decides what is wrong.
+package survey
+
+import (
+	"context"
+	"net"
+	"slices"
+	"time"
+
+	"fencepost/actors/admin/ask"
+	"fencepost/actors/frontend"
+	"fencepost/cluster"
+	"fencepost/cluster/readiness"
+	"fencepost/internal/config"
+	"fencepost/internal/guard"
+	"fencepost/internal/senterrors"
+)
+
+// Survey is the state of this process at one moment. It is plain data without passwords: written as JSON and read back, it gives the
+// same diagnosis. It contains the shapes of statements and the addresses of clients.
+type Survey struct {
+	At                      time.Time
+	Console                 Console
+	IsDraining, IsSuspended bool
+	// LoopsError is set if an event loop has not answered. The pools are then incomplete, and the shards' queues unknown.
+	LoopsError string
+
+	// Fleet is nil without a fleet, and with a FleetError.
+	Fleet      *cluster.Description
+	FleetError string
+	// DividesDBLimit says that fleet_max_db_connections is set.
+	DividesDBLimit bool
+	Readiness      readiness.Verdict
+
+	Shards []Shard // by name
+	Pools  []*Pool // by database and user
+	// Holders have the server connections, the oldest first. LacksHolders is set if those of some event loop are missing.
+	Holders      []Holder
+	LacksHolders bool
+	// Waiters are gathered only if a pool's clients have waited for long. The longest wait is first.
+	Waiters []frontend.WaiterRow
+	Errors  senterrors.Recent
+}
+
+// Console says where the admin console listens. SocketDir and Host may be empty.
+type Console struct {
+	SocketDir, Host string
+	Port            int
+}
+
+// Take asks all actors, and waits until ctx ends at most. An actor that is silent costs only its part.
+// If a statement or a queue has lasted for long, its server is queried for locks.
+func Take(ctx context.Context, ops Process) *Survey {
+	settings := ops.Config()
+	s := &Survey{At: time.Now(), Console: findConsole(ops), DividesDBLimit: DividesDBLimit(settings)}
+	shards := ask.Shards(ops, ops.Shards()...)
+	var fleet guard.Group
+	fleet.Go(func() { s.addFleet(ctx, ops) }) // It is asked beside the loops, so that neither uses up the other's time.
+
+	rows, err := ask.BriefLanes(ctx, ops)
+	s.Pools = Pools(rows)
+	if err != nil {
+		s.LoopsError = err.Error()
+	} else {
+		s.IsSuspended = isSuspended(ctx, ops)
+		s.addHolders(ctx, ops, (*Pool).StallsClients)
+	}
+	fleet.Wait()
+
+	queues := Queues(rows, err)
+	for _, d := range shards.Answers(ctx) {
+		s.Shards = append(s.Shards, newShard(d, settings.Shards[d.Name], queues[d.Name]))
+	}
+	s.IsDraining = ops.Draining()
+	s.Readiness = ops.Readiness()
+	s.Errors = ops.SentErrors()
+	return s
+}
+
+// TakePools is Take for the pools, holders and waiters alone. The caller says which pools have kept their clients waiting.
+func TakePools(ctx context.Context, ops Process, hasLongWait func(*Pool) bool) *Survey {
+	rows, _ := ask.BriefLanes(ctx, ops) // A silent loop shows in LacksHolders.
+	s := &Survey{At: time.Now(), Pools: Pools(rows)}
+	if len(s.crowdedDatabases(hasLongWait)) > 0 {
+		s.addHolders(ctx, ops, hasLongWait)
+	}
+	return s
+}
+
+// DividesDBLimit reports whether fleet_max_db_connections is set.
+func DividesDBLimit(settings *config.Config) bool {
+	return settings.Fleet != nil && settings.Fleet.MaxDBConnections > 0
+}
+
+func (s *Survey) addFleet(ctx context.Context, ops Process) {
+	fleet, err := ask.Fleet(ctx, ops)
+	s.Fleet = fleet
+	if err != nil {
+		s.FleetError = err.Error()
+	}
+}
+
+func (s *Survey) addHolders(ctx context.Context, ops Process, hasLongWait func(*Pool) bool) {
+	crowded := s.crowdedDatabases(hasLongWait)
+	if len(crowded) == 0 && !slices.ContainsFunc(s.Pools, (*Pool).isInUse) {
+		return
+	}
+	held, err := holders(ctx, ops)
+	if len(crowded) > 0 {
+		s.Waiters, _, _ = Waiters(ctx, ops) // The cause of a wait does not depend on them.
+	}
+	ops.LockChecks().annotate(ctx, ops, held, func(h *Holder) bool { return h.InState >= frontend.LongWait || crowded[h.Pool.Database] })
+	s.Holders = held
+	s.LacksHolders = err != nil
+}
+
+// crowdedDatabases are those whose clients may be waiting for the holders of a pool.
+func (s *Survey) crowdedDatabases(hasLongWait func(*Pool) bool) map[string]bool {
+	crowded := map[string]bool{}
+	for _, p := range s.Pools {
+		if hasLongWait(p) && !p.IsStopped() {
+			crowded[p.Key.Database] = true
+		}
+	}
+	return crowded
+}
+
+func isSuspended(ctx context.Context, ops Process) bool {
+	// A loop that does not answer is not known to be suspended.
+	answers, _ := ask.Each(ctx, ops.System(), ops.Sessions(), func(r chan<- bool) any { return &frontend.DescribeSuspension{Reply: r} })
+	return slices.Contains(answers, true)
+}
+
+func findConsole(ops Process) Console {
+	settings := &ops.Config().Fencepost
+	c := Console{SocketDir: settings.UnixSocketDir, Port: settings.ListenPort}
+	if listening := ops.ListenAddresses(); len(listening) > 0 {
+		c.Host, _, _ = net.SplitHostPort(listening[0]) // ListenAddresses has joined them.
+	}
+	return c
+}

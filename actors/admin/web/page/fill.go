@@ -1,0 +1,34 @@
+package page
+
+import (
+	"slices"
+
+	"fencepost/actors/admin/diagnosis"
+	"fencepost/actors/admin/show"
+	"fencepost/actors/admin/survey"
+	"fencepost/actors/shard/story"
+)
+
+// maxFindings is how many findings a page shows.
+const maxFindings = 10
+
+// Fill puts the findings, shards, failovers and members on a page. Shards, hosts and members are the console's own rows.
+func (s *Status) Fill(taken *survey.Survey, d *diagnosis.Diagnosis) {
+	s.At = taken.At
+	s.Headline = d.Headline()
+	s.Console = d.Console
+	s.Findings = d.Findings[:min(len(d.Findings), maxFindings)]
+	s.MoreFindings = len(d.Findings) - len(s.Findings)
+	s.Fleet = show.FleetOf(taken)
+	for _, shard := range d.Shards {
+		summary, replication := show.ShardOf(taken, shard.Shard)
+		s.Shards = append(s.Shards, Shard{Row: summary, Hosts: shard.Hosts, Replication: replication, Explanation: shard.Explanation})
+		for _, one := range shard.Stories {
+			if one.Elected.IsZero() {
+				one.Clients.StillWaiting(s.At, shard.Queue.Waiting, shard.Queue.Oldest)
+			}
+			s.Stories = append(s.Stories, one)
+		}
+	}
+	slices.SortFunc(s.Stories, func(a, b story.Story) int { return b.Lost.Compare(a.Lost) })
+}
