@@ -1,10 +1,15 @@
 package admin
 
 import (
+	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
+	"fencepost/actors/admin/diagnosis"
+	"fencepost/actors/admin/show"
+	"fencepost/actors/admin/survey"
 	"fencepost/actors/lane"
 	"fencepost/actors/monitor"
 	"fencepost/actors/shard"
@@ -47,7 +52,24 @@ func (p *process) leadsWith(t *testing.T, headline string) string {
 	has(t, "^"+text, "^"+headline)
 	has(t, fetch(p, "/", "text/html"), `<h1 aria-live="polite">`+headline)
 	has(t, column(t, p.session("ops").query("SHOW EXPLANATIONS"), "text")[0], headline)
+	p.surveySurvivesJSON(t)
 	return text
+}
+
+// surveySurvivesJSON checks that a recorded survey gives the same sentences as the one that was taken.
+func (p *process) surveySurvivesJSON(t *testing.T) {
+	t.Helper()
+	taken := survey.Take(t.Context(), p)
+	text, err := json.Marshal(taken)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var read survey.Survey
+	if err := json.Unmarshal(text, &read); err != nil {
+		t.Fatal(err)
+	}
+	sentences := func(s *survey.Survey) string { return fmt.Sprint(show.Explanations(diagnosis.Diagnose(s)).ByName()) }
+	has(t, sentences(&read), sentences(taken))
 }
 
 func TestFindingsOfAShard(t *testing.T) {

@@ -97,7 +97,11 @@ func TestWhoSeesTexts(t *testing.T) {
 				p.config.Fencepost.AdminHTTPPassword = config.NewSecret(c.password)
 			}
 			h := WebHandler(p, c.loopback)
-			for _, path := range []string{"/", "/events", "/holders", "/queries?by=application", "/metrics"} {
+			for _, path := range []string{"/", "/events", "/holders", "/queries?by=application", "/metrics", "/debug/survey"} {
+				status := http.StatusOK
+				if path == "/debug/survey" && !c.sees {
+					status = http.StatusForbidden
+				}
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				w, r := httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodGet, path, nil)
 				r.Host = c.host
@@ -106,7 +110,7 @@ func TestWhoSeesTexts(t *testing.T) {
 				h.ServeHTTP(w, r)
 				cancel()
 				body := w.Body.String()
-				if w.Code != http.StatusOK || strings.Contains(body, "update stock") != c.sees || !c.sees && strings.Contains(body, "192.0.2.7") || strings.Contains(body, "<evil") {
+				if w.Code != status || strings.Contains(body, "update stock") != c.sees || !c.sees && strings.Contains(body, "192.0.2.7") || strings.Contains(body, "<evil") {
 					t.Errorf("%+v, %s: %d %.2000s", c, path, w.Code, body)
 				}
 			}

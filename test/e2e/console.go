@@ -2,9 +2,12 @@ package e2e
 
 import (
 	"fmt"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/product"
@@ -36,7 +39,22 @@ func LeadsWith(t *testing.T, f *product.Fencepost, headline string) (page string
 		page, _ = f.Get(t.Context(), "/")
 		return strings.HasPrefix(page, headline)
 	})
+	RecordIncident(t, f)
 	return page
+}
+
+// RecordIncident saves the process's survey in the folder that FENCEPOST_E2E_RECORD names, if that is set. See test/kit/incident.
+func RecordIncident(t *testing.T, f *product.Fencepost) {
+	t.Helper()
+	folder := os.Getenv("FENCEPOST_E2E_RECORD")
+	if folder == "" {
+		return
+	}
+	taken, err := f.Get(t.Context(), "/debug/survey")
+	Must(t, err)
+	name := fmt.Sprintf("%s-%d.json", strings.ReplaceAll(t.Name(), "/", "-"), time.Now().UnixMilli())
+	text := fmt.Appendf(nil, `{"Staging": %q, "Survey": %s}`, "Recorded in "+t.Name()+".", taken)
+	Must(t, os.WriteFile(filepath.Join(folder, name), text, 0o600))
 }
 
 // Checkup runs check --connect, and checks its exit status and parts of what it says. The settings have a database that does not exist,

@@ -53,3 +53,10 @@ func (d *Diagnosis) Headline() string {
 	}
 	return d.Findings[0].Headline
 }
+
+// FindingsOf returns the findings of a shard, together with those that belong to none of this process's shards.
+func (d *Diagnosis) FindingsOf(shard string) []*Finding {
+	return slices.DeleteFunc(slices.Clone(d.Findings), func(f *Finding) bool {
+		return f.Shard != shard && slices.ContainsFunc(d.Shards, func(s Shard) bool { return s.Name == f.Shard })
+	})
+}

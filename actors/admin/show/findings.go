@@ -21,7 +21,7 @@ func (x *Request) diagnose() *diagnosis.Diagnosis {
 func Explanations(d *diagnosis.Diagnosis) *Table {
 	t := &Table{Columns: "sss", Names: []string{"shard", "topic", "text"}}
 	for _, shard := range d.Shards {
-		for _, topic := range append(findingTopics(d.Findings, shard.Name, d.Console), shard.Explanation...) {
+		for _, topic := range append(findingTopics(d.FindingsOf(shard.Name), d.Console), shard.Explanation...) {
 			for _, sentence := range topic.Sentences {
 				t.Add(shard.Name, topic.Name, sentence)
 			}
@@ -30,17 +30,33 @@ func Explanations(d *diagnosis.Diagnosis) *Table {
 	return t
 }
 
-// findingTopics has the findings of a shard, and those of the whole process.
-func findingTopics(all []*diagnosis.Finding, shardName, console string) (topics []prose.Topic) {
-	for _, f := range all {
-		if f.Shard == "" || f.Shard == shardName {
-			topics = append(topics,
-				prose.Topic{Name: "What is wrong", Sentences: slices.Concat([]string{f.Headline + "."}, f.Facts, f.Statements)},
-				prose.Topic{Name: "What to do", Sentences: f.Steps})
-		}
-	}
-	if topics == nil {
+func findingTopics(found []*diagnosis.Finding, console string) (topics []prose.Topic) {
+	if len(found) == 0 {
 		return []prose.Topic{{Name: "What to do", Sentences: []string{"Nothing."}}}
 	}
+	for _, f := range found {
+		topics = append(topics,
+			prose.Topic{Name: "What is wrong", Sentences: slices.Concat([]string{f.Headline + "."}, f.Facts, f.Statements)},
+			prose.Topic{Name: "What to do", Sentences: f.Steps})
+	}
 	return append(topics, prose.Topic{Name: "Admin console", Sentences: []string{console}})
+}
+
+// showFindings is SHOW FINDINGS, which PgBouncer does not have.
+func showFindings(x *Request) *Table { return Findings(x.diagnose()) }
+
+// Findings has a row for each finding, the most urgent first. If there is none, one row says so.
+func Findings(d *diagnosis.Diagnosis) *Table {
+	t := &Table{Columns: "ssss", Names: []string{"severity", "shard", "headline", "first_step"}}
+	if len(d.Findings) == 0 {
+		t.Add(string(diagnosis.OK), null{}, d.Headline(), null{})
+	}
+	for _, f := range d.Findings {
+		var step any = null{}
+		if len(f.Steps) > 0 {
+			step = f.Steps[0]
+		}
+		t.Add(string(f.Severity()), OrNull(f.Shard), f.Headline, step)
+	}
+	return t
 }

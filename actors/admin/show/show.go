@@ -50,6 +50,7 @@ var Tables = map[string]func(x *Request) (*Table, error){
 	"explanations":   always(showExplanations),
 	"failovers":      always(showFailovers),
 	"fds":            nil,
+	"findings":       always(showFindings),
 	"fleet":          showFleet,
 	"latency":        showLatency,
 	"lists":          showLists,

@@ -50,6 +50,7 @@ func (s *Server) routePages(mux *http.ServeMux) {
 	mux.Handle("GET /holders", s.usagePage("holders", "Holders", listedHolders, s.listHolders))
 	mux.Handle("GET /queries", s.usagePage("queries", "Queries", 2*queries.MaxShapes, s.listQueries))
 	mux.HandleFunc("GET /failovers/{id}", s.failover)
+	mux.HandleFunc("GET /debug/survey", s.serveSurvey)
 	mux.HandleFunc("GET /events", s.events)
 	mux.Handle("GET /assets/{file}", http.StripPrefix("/assets", http.FileServerFS(page.Assets)))
 }

@@ -3,6 +3,7 @@ package top
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -28,7 +29,7 @@ const (
 )
 
 // lines is the whole screen.
-func (m *model) lines(height int) []line {
+func (m *model) lines(width, height int) []line {
 	title, names := "Fencepost "+m.address, ""
 	if !m.at.IsZero() {
 		title += fmt.Sprintf("  %s  %d of %d rows", m.at.Format(time.TimeOnly), len(m.visible), len(m.rows))
@@ -46,43 +47,25 @@ func (m *model) lines(height int) []line {
 			names += fmt.Sprintf("%d %s ", i+1, t.name)
 		}
 	}
-	all := append(m.lostCommits(), line{title, strong}, m.summary(), line{names, plain}, line{m.remarks, plain.Foreground(color.Olive)})
+	all := append(m.worstFinding(width, height/3), line{title, strong}, m.summary(), line{names, plain}, line{m.remarks, plain.Foreground(color.Olive)})
 	return append(append(all, m.table(max(height-len(all)-2, 1))...), m.footer())
 }
 
-// lostCommits is the warning above everything else, while a shard has lost commits that no operator has acknowledged.
-func (m *model) lostCommits() []line {
-	var names []string
-	for _, s := range m.shards {
-		if number(s["lost_tails"]) > 0 {
-			names = append(names, s["name"])
-		}
-	}
-	if names == nil {
-		return nil
-	}
-	alarm := strong.Foreground(color.Red).Reverse(true)
-	return []line{
-		{"A failover may have LOST COMMITS of shard " + strings.Join(names, ", "), alarm},
-		{"Save the old primary's data before it is rewound. Run: fencepost explain", alarm},
-	}
-}
-
-// summary has the shards in one line, those in trouble first.
+// summary has the shards in one line, those with a finding first.
 func (m *model) summary() line {
 	if m.lost != "" {
 		return line{"No answer, trying again: " + m.lost, strong.Foreground(color.Red)}
 	}
-	l := line{style: plain.Foreground(color.Green)}
+	var first, rest string
 	for _, s := range m.shards {
 		text := fmt.Sprintf("%s: %s, primary %s, %s waiting   ", s["name"], cmp.Or(s["state"], "no answer"), cmp.Or(s["elected"], "none"), cmp.Or(s["waiting"], "?"))
-		if s["state"] == "healthy" && s["elected"] != "" {
-			l.text += text
+		if slices.ContainsFunc(m.findings, func(f row) bool { return f["shard"] == s["name"] }) {
+			first += text
 		} else {
-			l = line{text + l.text, strong.Foreground(color.Red)}
+			rest += text
 		}
 	}
-	return l
+	return line{first + rest, plain}
 }
 
 func (m *model) footer() line {
@@ -126,16 +109,14 @@ func (m *model) table(room int) []line {
 		}
 	}
 	for i, r := range rows {
-		if i > 0 && needsAttention(r) { // the first row is the heading
-			lines[i].style = plain.Foreground(color.Olive)
-		}
-		lines[i].style = lines[i].style.Bold(i == 0).Reverse(i == cursor-m.top+1)
+		isHeading := i == 0
+		lines[i].style = plain.Bold(isHeading || standsOut(r)).Reverse(i == cursor-m.top+1)
 	}
 	return lines
 }
 
-// needsAttention reports whether a row is shown in the colour of a warning.
-func needsAttention(r row) bool {
+// standsOut reports whether a row is bold, to be found in a long table. It gets no colour, because only a finding says that something is wrong.
+func standsOut(r row) bool {
 	waits := number(r["cl_waiting"]) > 0 || r["paused"] == "1" || r["state"] == "waiting"
 	isInTrouble := r["state"] == "dead" || r["role"] == "writable"
 	holdsIdly := r["held_ms"] != "" && r["state"] != "active"

@@ -9,15 +9,16 @@ import (
 
 // model is what the screen shows. Keys and answers change it; it does no I/O.
 type model struct {
-	address string
-	tab     int
-	at      time.Time // of rows
-	shards  []row
-	rows    []row
-	visible []row  // filtered and sorted
-	chosen  string // the key of the row under the cursor, which follows that row
-	top     int    // the first row on the screen
-	left    int    // the first column on the screen
+	address  string
+	tab      int
+	at       time.Time // of rows
+	findings []row     // of SHOW FINDINGS
+	shards   []row
+	rows     []row
+	visible  []row  // filtered and sorted
+	chosen   string // the key of the row under the cursor, which follows that row
+	top      int    // the first row on the screen
+	left     int    // the first column on the screen
 
 	sort           int
 	reverse        bool
@@ -124,7 +125,7 @@ func (m *model) press(key string) {
 func (m *model) command(key string) {
 	n := len(m.columns())
 	open := func(i int) {
-		*m = model{address: m.address, shards: m.shards, at: m.at, confirmed: m.confirmed, tab: i, reverse: tabs[i].name == "Elections" || tabs[i].keys == 0,
+		*m = model{address: m.address, findings: m.findings, shards: m.shards, at: m.at, confirmed: m.confirmed, tab: i, reverse: tabs[i].name == "Elections" || tabs[i].keys == 0,
 			fleet: m.fleet, byApplication: m.byApplication}
 	}
 	switch key {

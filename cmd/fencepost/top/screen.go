@@ -81,8 +81,15 @@ func (c *Console) begin(ctx context.Context, m *model, answers chan<- func() (ag
 	}
 	query := m.query()
 	guard.Go(fail, func() {
-		tables, err := c.show(ctx, query)
+		var tables [][]row
+		findings, err := c.findings(ctx)
+		if err == nil {
+			tables, err = c.show(ctx, query)
+		}
 		answers <- func() bool {
+			if !m.frozen {
+				m.findings = findings // They may say why the tables have failed.
+			}
 			if err != nil {
 				m.failed(err)
 			} else if m.address = c.conn.Conn().RemoteAddr().String(); query == m.query() && !m.frozen {
@@ -103,7 +110,7 @@ func keyName(k *tcell.EventKey) string {
 
 func draw(screen tcell.Screen, m *model) {
 	width, height := screen.Size()
-	for y, l := range m.lines(height) {
+	for y, l := range m.lines(width, height) {
 		screen.PutStrStyled(0, y, prose.Printable(l.text)+strings.Repeat(" ", width), l.style)
 	}
 	screen.Show()

@@ -38,7 +38,7 @@ func TestScripts(t *testing.T) {
 					}
 				}
 			}
-			for _, l := range m.lines(8)[4:] {
+			for _, l := range m.lines(80, 8)[4:] {
 				if text := strings.TrimRight(prose.Printable(l.text), " "); text != "" && text != keys && text != usageHelp {
 					out += map[bool]string{true: ">", false: "|"}[l.style.HasReverse()] + text + "\n"
 				}
