@@ -2,7 +2,6 @@ package supervisor
 
 import (
 	"cmp"
-	"errors"
 	"maps"
 	"strconv"
 	"sync"
@@ -50,7 +49,7 @@ func (s *serverTLS) apply(cfg *config.Config, log zerolog.Logger) {
 		if k == nil {
 			k = newServerKeeper(log.With().Str("shard", name).Logger())
 		}
-		if err := applyShardTLS(k, cfg, shard); err != nil { // the settings were right a moment ago: logins fail until it is taken
+		if err := cfg.ApplyServerTLS(k, shard); err != nil { // the settings were right a moment ago: logins fail until it is taken
 			log.Error().Err(err).Str("shard", name).Msg("server_tls")
 		}
 		now[name] = k
@@ -75,10 +74,6 @@ func newServerKeeper(log zerolog.Logger) *tlsconf.Keeper {
 			log.Warn().Int("count", count).Err(err).Msg("TLS with a server failed, so the connection is not encrypted")
 		}
 	}}
-}
-
-func applyShardTLS(k *tlsconf.Keeper, cfg *config.Config, shard *config.Shard) error {
-	return errors.Join(k.ApplyHosts(cfg.HostTLS(shard)), k.Apply(cfg.ServerTLS(shard)))
 }
 
 // certificateInterval is how often the files of certificates are read, to see whether they have changed.

@@ -83,14 +83,6 @@ func (r *keyring) tokens() (all []tokens.Status) {
 	return all
 }
 
-// sourceOf makes what logs in to servers with a password of the settings.
-func sourceOf(user string, password config.Secret, log zerolog.Logger) auth.Source {
-	if args := password.Command(); args != nil {
-		return tokens.New(user, args, log)
-	}
-	return auth.NewSource(user, password.Reveal(), password.Old())
-}
-
 // source is what logs in to a shard's servers with a password of the settings: the same one for all pools and monitors.
 func (r *keyring) source(shard, user string, password config.Secret) auth.Source {
 	who := login{shard, user, password}
@@ -99,7 +91,7 @@ func (r *keyring) source(shard, user string, password config.Secret) auth.Source
 	s := r.known[who]
 	if s == nil {
 		if s = r.before[who]; s == nil {
-			s = sourceOf(user, password, r.log)
+			s = tokens.SourceOf(user, password, r.log)
 			if t, ok := s.(*tokens.Source); ok {
 				t.Wanted = func(to auth.Server) bool { return r.serves(shard, to) }
 			}

@@ -58,21 +58,18 @@ func fleetAdvertise(f *config.Fleet, bind netip.AddrPort) netip.AddrPort {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), joinLookupLimit)
 	defer cancel()
-	members, _ := resolveJoin(ctx, f.Join) // The fleet's actor logs the names that have no address.
+	members := resolveJoin(ctx, f.Join)
 	return netip.AddrPortFrom(addressFacing(members, routeSource), bind.Port())
 }
 
-// resolveJoin returns the addresses that the entries of join stand for, and an error for each name that has none.
-func resolveJoin(ctx context.Context, join []string) (members []netip.Addr, failures []error) {
+// resolveJoin returns the addresses that the entries of join stand for.
+func resolveJoin(ctx context.Context, join []string) (members []netip.Addr) {
 	for _, entry := range join {
-		host, _, _ := net.SplitHostPort(entry) // The settings have been checked.
-		addrs, err := dns.Default.LookupNetIP(ctx, "ip", host)
-		if err != nil {
-			failures = append(failures, err)
-		}
+		host, _, _ := net.SplitHostPort(entry)               // The settings have been checked.
+		addrs, _ := dns.Default.LookupNetIP(ctx, "ip", host) // The fleet's actor logs the names that have no address.
 		members = append(members, addrs...)
 	}
-	return members, failures
+	return members
 }
 
 // addressFacing returns the address from which this machine reaches the members, or an invalid one. Its other addresses, such as that

@@ -4,8 +4,6 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
-
-	"fencepost/internal/config"
 )
 
 func TestDefaultBind(t *testing.T) {
@@ -46,19 +44,6 @@ func TestAddressFacingTheMembers(t *testing.T) {
 		}
 		if got := addressFacing(members, sourceFor); got.String() != want {
 			t.Errorf("members %s: %v; want %s", listed, got, want)
-		}
-	}
-}
-
-func TestCheckupResolvesJoin(t *testing.T) {
-	t.Parallel()
-	// The resolver refuses a name with an empty label without asking a server.
-	for entry, resolves := range map[string]bool{"127.0.0.1:7946": true, "fleet..test:7946": false} {
-		var out strings.Builder
-		isSound, err := Checkup(t.Context(), &config.Config{Fleet: &config.Fleet{Size: 1, Join: []string{entry}}}, &out)
-		hasWarned := strings.Contains(out.String(), "a name in join has no address")
-		if err != nil || isSound != resolves || hasWarned == resolves {
-			t.Errorf("%s: sound %v, %v, %q", entry, isSound, err, out.String())
 		}
 	}
 }

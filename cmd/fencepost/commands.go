@@ -14,7 +14,7 @@ import (
 	"fencepost/internal/config"
 	"fencepost/internal/config/pgbouncer"
 	"fencepost/internal/textfile"
-	"fencepost/supervisor"
+	"fencepost/supervisor/checkup"
 )
 
 // taggedCommands exist only in builds with a tag.
@@ -82,7 +82,7 @@ Signals:
 
 func checkCommand() *cobra.Command {
 	var path string
-	var connect bool
+	var connect, isStrict bool
 	c := &cobra.Command{
 		Use:        "check [FILE]",
 		SuggestFor: []string{"validate", "test"},
@@ -97,9 +97,10 @@ func checkCommand() *cobra.Command {
 			var servers bytes.Buffer // It is printed last, and decides the first line.
 			isSound := true
 			if connect && mistakes == nil {
-				isSound, err = supervisor.Checkup(c.Context(), cfg, &servers)
+				isSound, err = checkup.Run(c.Context(), cfg, &servers)
 			}
-			if mistakes == nil && isSound {
+			isSound = isSound && len(cfg.Warnings()) == 0
+			if isSound {
 				fmt.Fprintf(c.OutOrStdout(), "%s: no problems; %s, %s, %s\n", path, counted(len(cfg.Shards), "shard"), counted(len(cfg.Databases), "database"), counted(len(cfg.Users), "user"))
 			}
 			for _, w := range cfg.Warnings() {
@@ -111,11 +112,16 @@ func checkCommand() *cobra.Command {
 				fmt.Fprintf(c.OutOrStdout(), "%s: advice: %s\n", advice.Place(path), advice)
 			}
 			fmt.Fprint(c.OutOrStdout(), servers.String())
-			return errors.Join(mistakes, err)
+			err = errors.Join(mistakes, err)
+			if err == nil && isStrict && !isSound {
+				return errors.New("there are warnings, and --strict is set")
+			}
+			return err
 		},
 	}
 	configFlag(c, &path)
-	c.Flags().BoolVar(&connect, "connect", false, "also log in to every host and print its role")
+	c.Flags().BoolVar(&connect, "connect", false, "also try the logins of monitors and clients at every host")
+	c.Flags().BoolVar(&isStrict, "strict", false, "fail on warnings too")
 	return c
 }
 

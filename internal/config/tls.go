@@ -61,6 +61,11 @@ func (o OwnTLS) over(s tlsconf.Settings) tlsconf.Settings {
 	return s
 }
 
+// ApplyServerTLS gives k the settings of a shard and of its hosts. It reads their files, and fails if one cannot be used.
+func (c *Config) ApplyServerTLS(k *tlsconf.Keeper, s *Shard) error {
+	return errors.Join(k.ApplyHosts(c.HostTLS(s)), k.Apply(c.ServerTLS(s)))
+}
+
 // systemAuthorities are the bundles of common systems, which PgBouncer trusts without a server_tls_ca_file.
 var systemAuthorities = []string{"/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem"}
 

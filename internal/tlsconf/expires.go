@@ -3,7 +3,7 @@ package tlsconf
 import (
 	"crypto/x509"
 	"encoding/pem"
-	"strings"
+	"slices"
 	"time"
 )
 
@@ -20,13 +20,26 @@ func (k *Keeper) Expires() time.Time {
 }
 
 func (f Files) expires() (first time.Time) {
-	text := f.Cert + "\n" + strings.ReplaceAll(f.More, separator, "\n")
-	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
-		if c, err := x509.ParseCertificate(block.Bytes); err == nil {
-			first = earlier(first, c.NotAfter)
-		}
+	for _, c := range slices.Concat(f.Chains()...) {
+		first = earlier(first, c.NotAfter)
 	}
 	return first
+}
+
+// Chains returns each certificate that this side shows, followed by its CAs. No chain is empty.
+func (f Files) Chains() (chains [][]*x509.Certificate) {
+	for _, text := range append([]string{f.Cert}, split(f.More)...) {
+		var chain []*x509.Certificate
+		for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
+			if c, err := x509.ParseCertificate(block.Bytes); err == nil {
+				chain = append(chain, c)
+			}
+		}
+		if chain != nil {
+			chains = append(chains, chain)
+		}
+	}
+	return chains
 }
 
 // earlier takes zero for never.

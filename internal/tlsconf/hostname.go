@@ -53,3 +53,20 @@ func withAlternativeName(c *x509.Certificate, host string) *x509.Certificate {
 	}
 	return &listed
 }
+
+// IsValidFor reports whether libpq finds a host among the names of a certificate.
+func IsValidFor(c *x509.Certificate, host string) bool {
+	return namesHostElsewhere(c, host) || c.VerifyHostname(host) == nil
+}
+
+// HostsOf returns the names and addresses for which libpq accepts a certificate.
+func HostsOf(c *x509.Certificate) []string {
+	hosts := slices.Clone(c.DNSNames)
+	for _, address := range c.IPAddresses {
+		hosts = append(hosts, address.String())
+	}
+	if name := CommonName(c); name != "" && namesHostElsewhere(c, name) {
+		hosts = append(hosts, name)
+	}
+	return hosts
+}

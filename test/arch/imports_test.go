@@ -67,7 +67,7 @@ var order = [][]string{
 	{"actors/admin/web"},
 
 	{"supervisor/authquery"},
-	{"supervisor"},
+	{"supervisor", "supervisor/checkup"},
 	{"cmd/fencepost/top"},
 	{"cmd/fencepost"},
 }

@@ -163,7 +163,7 @@ func TestCheckConnects(t *testing.T) {
 	}
 	Must(t, os.WriteFile(l.Pooler.File, append([]byte(File(t, l.Pooler.File)), "[databases.x]\nshard = \"main\"\nuser = \""+AppUser+"\"\npassword = \"wrong\"\n"...), 0o600))
 	out, err = exec.Command(path, "check", "--connect", "-c", l.Pooler.File).CombinedOutput()
-	if err == nil || !strings.Contains(string(out), "database x, ") || !strings.Contains(string(out), "password authentication failed") || !strings.Contains(string(out), "2 of 2 logins failed") {
+	if err == nil || !strings.Contains(string(out), "only one refused login") || !strings.Contains(string(out), "password authentication failed") || !strings.Contains(string(out), "1 of 1 logins failed") {
 		t.Errorf("%v: %s", err, out)
 	}
 }

@@ -1,10 +1,13 @@
-package supervisor
+package checkup
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
+	"fencepost/actors/shard"
 	"fencepost/internal/config"
+	"fencepost/internal/role"
 )
 
 // aboutHosts returns a warning if no host of a shard was tried, or if those that have answered are not one primary and its standbys.
@@ -86,11 +89,51 @@ func describeReplication(s *config.Shard, visits []*visit) string {
 // answersOf returns the visits in which a host of the shard has reported its role. It leaves out Aurora, whose instances share their storage.
 func answersOf(s *config.Shard, visits []*visit) []*visit {
 	return slices.DeleteFunc(slices.Clone(visits), func(v *visit) bool {
-		return v.monitors != s || v.unchecked || v.err != nil || v.identity.NoTimelines
+		return v.monitors != s || v.unchecked || !v.hasSucceeded() || v.identity.NoTimelines
 	})
 }
 
 // isReplica reports whether the settings keep writes from the host of a monitor's visit.
 func (v *visit) isReplica() bool {
 	return slices.ContainsFunc(v.monitors.Hosts, func(h config.Host) bool { return h.Addr == v.host && h.Role == config.RoleReplica })
+}
+
+// unserved says why the answers of a shard's hosts leave its clients without a primary for good; "" if they do not.
+func unserved(cfg *config.Config, s *config.Shard, visits []*visit) string {
+	standbys := 0
+	for _, v := range visits {
+		switch id := v.identity; {
+		case v.monitors != s || v.unchecked || !v.hasSucceeded():
+		case id.InRecovery:
+			standbys++
+		case id.SystemID == 0 && !id.NoTimelines:
+			return v.host + ": " + shard.NoControlAdvice
+		case s.SystemIdentifier != 0 && id.SystemID != s.SystemIdentifier:
+			return fmt.Sprintf("%s has system identifier %d, and system_identifier is %d", v.host, id.SystemID, s.SystemIdentifier)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(cfg.Databases)) {
+		if db := cfg.Databases[name]; db.Shard == s.Name && db.Target == config.TargetReadWrite && standbys > 0 && standbys == len(s.Hosts) {
+			return fmt.Sprintf("database %s wants a server that takes writes, and there is only a standby. %s", name, shard.StandbyAdvice)
+		}
+	}
+	return ""
+}
+
+// describe is what a server is, in words.
+func describe(id *role.Identity) string {
+	what := "primary"
+	switch {
+	case id.InRecovery:
+		what = "standby"
+	case id.ReadOnly:
+		what = "read-only by its " + id.ReadOnlySource
+	}
+	if id.Timeline != 0 {
+		what += fmt.Sprintf(", timeline %d", id.Timeline)
+	}
+	if id.SystemID != 0 {
+		what += fmt.Sprintf(", system identifier %d", id.SystemID)
+	}
+	return what
 }

@@ -1,4 +1,4 @@
-package supervisor
+package checkup
 
 import (
 	"fmt"
@@ -75,11 +75,24 @@ password = "secret"
 	if err != nil {
 		t.Fatal(err)
 	}
-	visits := visitsOf(cfg)
+	visits := newPlan(cfg).requiredVisits()
 	if got := aboutHosts(cfg.Shards["tested"], visits); got != "" {
 		t.Errorf("the shard with a password: got %q, want no warning", got)
 	}
 	if got := aboutHosts(cfg.Shards["untested"], visits); !strings.Contains(got, "no server was tested") {
 		t.Errorf("the shard without a password: got %q, want a warning", got)
+	}
+}
+
+func TestCheckupResolvesJoin(t *testing.T) {
+	t.Parallel()
+	// The resolver refuses a name with an empty label without asking a server.
+	for entry, resolves := range map[string]bool{"127.0.0.1:7946": true, "fleet..test:7946": false} {
+		var out strings.Builder
+		isSound, err := Run(t.Context(), &config.Config{Fleet: &config.Fleet{Size: 1, Join: []string{entry}}}, &out)
+		hasWarned := strings.Contains(out.String(), "a name in join has no address")
+		if err != nil || isSound != resolves || hasWarned == resolves {
+			t.Errorf("%s: sound %v, %v, %q", entry, isSound, err, out.String())
+		}
 	}
 }

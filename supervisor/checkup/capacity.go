@@ -1,4 +1,4 @@
-package supervisor
+package checkup
 
 import (
 	"cmp"
@@ -37,15 +37,17 @@ func roomOfServers(visits []*visit) (rooms []serverRoom) {
 	return rooms
 }
 
-// aboutCapacity returns a warning for each server that has room for fewer connections than the settings may open.
-func aboutCapacity(cfg *config.Config, rooms []serverRoom) (warnings []string) {
+// checkCapacity warns of each server that has room for fewer connections than the settings may open.
+func (r *report) checkCapacity(cfg *config.Config, rooms []serverRoom) {
 	for _, room := range rooms {
 		if needed, explanation := neededConnections(cfg, room.hosts); needed > room.usable() {
-			warnings = append(warnings, fmt.Sprintf("%s: warning: max_connections is %d, of which %d are reserved, but %s, or raise max_connections (docs/sizing.md)",
-				room.hosts[0], room.maxConnections, room.reserved, explanation))
+			r.warn(room.hosts[0], "max_connections is %d, of which %d are reserved, but %s, or raise max_connections (docs/sizing.md)",
+				room.maxConnections, room.reserved, explanation)
 		}
 	}
-	return warnings
+	if proposal := proposeFleetLimit(cfg.Fleet, rooms); proposal != "" {
+		r.say("fleet: %s", proposal)
+	}
 }
 
 // neededConnections is how many connections all members may open to a server. The explanation has the sum, and how to lower it.

@@ -1,4 +1,4 @@
-package supervisor
+package checkup
 
 import (
 	"context"
@@ -36,7 +36,7 @@ func TestCheckupWarnsOfAnUnusableStateFile(t *testing.T) {
 	} {
 		cfg := &config.Config{Shards: map[string]*config.Shard{"main": {Name: "main", StateFile: c.path}}}
 		var out strings.Builder
-		isSound, err := Checkup(t.Context(), cfg, &out)
+		isSound, err := Run(t.Context(), cfg, &out)
 		if err != nil {
 			t.Errorf("%s: a warning must not fail the check: %v", name, err)
 		}
@@ -59,7 +59,7 @@ func TestCheckupLeavesAStateFileThatHangs(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	var out strings.Builder
-	isSound, err := Checkup(ctx, cfg, &out)
+	isSound, err := Run(ctx, cfg, &out)
 	try.Must(t, err)
 	if isSound || !strings.Contains(out.String(), "does not respond") {
 		t.Errorf("sound is %t with %q, want a warning about the disk", isSound, out.String())

@@ -1,4 +1,4 @@
-package supervisor
+package checkup
 
 import (
 	"fmt"
@@ -13,7 +13,7 @@ func aboutFresh(cfg *config.Config, s *config.Shard, visits []*visit) string {
 	for _, v := range visits {
 		switch {
 		case v.monitors != s:
-		case v.err != nil:
+		case v.err != nil, v.untested != "":
 			unknown = true
 		case v.identity.NoTimelines:
 			return `on Aurora, reads = "fresh" uses the primary: its instances have no WAL positions to compare. reads = "lagging" uses the readers`
