@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"fencepost/internal/config"
+	"fencepost/internal/config/pgbouncer"
 )
 
 // version is set at build time (-ldflags -X main.version=…); version.go adds the commit.
@@ -30,6 +31,10 @@ func main() {
 
 // namesINI reports whether the arguments are PgBouncer's: a pgbouncer.ini, and no command.
 func namesINI(args []string) bool {
+	hasINIFormat := func(arg string) bool { return pgbouncer.FormatOf(arg) == pgbouncer.INI }
+	if command, _, _ := root().Find(args); !command.HasParent() && slices.ContainsFunc(args, hasINIFormat) {
+		return true
+	}
 	ini := func(arg string) bool { return strings.HasSuffix(arg, ".ini") }
 	return slices.ContainsFunc(args, ini) && (ini(args[0]) || strings.HasPrefix(args[0], "-"))
 }

@@ -39,9 +39,30 @@ type options struct {
 // startsBackground reports whether this process only starts the one that serves.
 func (o options) startsBackground() bool { return o.daemon && os.Getenv(inBackground) == "" }
 
-// load reads the settings file: a pgbouncer.ini if its name ends in .ini.
+func (o options) isINI() bool {
+	return o.ini || strings.HasSuffix(o.path, ".ini") || pgbouncer.FormatOf(o.path) == pgbouncer.INI
+}
+
+// loadForConsole is load for the commands that only need to reach the running process, which they must after a refused reload too.
+// It can return usable settings together with the error.
+func (o options) loadForConsole() (*config.Config, error) {
+	cfg, err := o.load()
+	if err == nil {
+		return cfg, nil
+	}
+	loadRest := config.LoadForConsole
+	if o.isINI() {
+		loadRest = pgbouncer.LoadForConsole
+	}
+	if rest, ok := loadRest(o.path); ok {
+		return rest, err
+	}
+	return nil, err
+}
+
+// load reads the settings file in either format.
 func (o options) load() (*config.Config, error) {
-	if o.ini || strings.HasSuffix(o.path, ".ini") {
+	if o.isINI() {
 		return pgbouncer.Load(o.path)
 	}
 	cfg, err := config.Load(o.path)

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"fencepost/internal/config"
+	"fencepost/internal/config/pgbouncer"
 )
 
 // Every command finds its settings file in the same way: as its last argument or with -c, and otherwise in one of these two places.
@@ -65,8 +66,11 @@ func acceptFileArgument(c *cobra.Command) {
 	c.Args = func(c *cobra.Command, args []string) error {
 		var files []string
 		for i, arg := range args {
-			isSurplus := check(c, args[:i+1]) != nil && check(c, own) == nil && len(files) == 0
-			if isSurplus || looksLikeSettings(arg) {
+			mayBeFile := check(c, own) == nil && len(files) == 0
+			isSurplus := mayBeFile && check(c, args[:i+1]) != nil
+			isLastChance := mayBeFile && i == len(args)-1 && !c.Flags().Changed("config")
+			hasSettings := isLastChance && pgbouncer.FormatOf(arg) != pgbouncer.Unknown
+			if isSurplus || hasSettings || looksLikeSettings(arg) {
 				files = append(files, arg)
 			} else {
 				own = append(own, arg)

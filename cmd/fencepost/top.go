@@ -88,13 +88,15 @@ func loginCommand[S any](c *cobra.Command, connect func(context.Context, *pgconn
 		config.RestoreLibpqVariables() // a client of the console honours PGPASSWORD and the like
 		ways := []string{dsn}
 		origin := "the connection string"
+		var mistakes error // They are shown only if no login works, since they may be why.
 		if dsn == "" {
-			cfg, err := options{path: path}.load()
-			if err != nil {
+			cfg, err := options{path: path}.loadForConsole()
+			if cfg == nil {
 				return fmt.Errorf("%w\nTo connect without a settings file, give a member's address and a console user: -d %q", err, "host=10.0.0.9 port=6432 user=ops")
 			}
 			ways = consoleLogins(cfg)
 			origin = cfg.Path
+			mistakes = err
 		}
 		var failures, lastFailure error
 		for _, way := range ways {
@@ -109,7 +111,7 @@ func loginCommand[S any](c *cobra.Command, connect func(context.Context, *pgconn
 			failures = errors.Join(failures, err)
 			lastFailure = err
 		}
-		return errors.Join(adviseOnLogin(origin, lastFailure), failures)
+		return errors.Join(adviseOnLogin(origin, lastFailure), failures, mistakes)
 	}
 	acceptFileArgument(c)
 	return c

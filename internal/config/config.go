@@ -13,6 +13,7 @@
 package config
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -122,15 +123,24 @@ func (c *Config) Reload() (*Config, error) {
 
 // Translation is a settings file in this package's form that was made of one in another.
 type Translation struct {
-	Text  string
-	At    []string                           // for each line of Text the one that it was made of, as file:line
-	Notes []Problem                          // what Text lacks, for Warnings
-	Load  func(path string) (*Config, error) // makes it again
+	Text   string
+	At     []string                           // for each line of Text the one that it was made of, as file:line
+	Notes  []Problem                          // what Text lacks, for Warnings
+	Causes []Problem                          // what explains a problem at the same place, if there is one
+	Load   func(path string) (*Config, error) // makes it again
 }
 
 // Parse is Parse for the text, with problems and warnings at the lines of the original. path is the original's.
 func (t *Translation) Parse(path string) (*Config, error) {
-	return origin{made: t}.parse(path, []byte(t.Text), osSecrets{dir: filepath.Dir(path)})
+	c, err := origin{made: t}.parse(path, []byte(t.Text), osSecrets{dir: filepath.Dir(path)})
+	if problems, ok := errors.AsType[*Problems](err); ok && !MayReload(err) {
+		for _, cause := range t.Causes {
+			if i := slices.IndexFunc(problems.List, func(p Problem) bool { return p.At == cause.At }); i >= 0 {
+				problems.List = slices.Insert(problems.List, i, cause)
+			}
+		}
+	}
+	return c, err
 }
 
 func (t *Translation) places(all []Problem) []Problem {

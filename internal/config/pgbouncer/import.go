@@ -24,6 +24,15 @@ func load(path string, mayBeEmpty bool) (*config.Config, error) {
 	return t.Parse(path)
 }
 
+// LoadForConsole is config.LoadForConsole for a pgbouncer.ini.
+func LoadForConsole(path string) (*config.Config, bool) {
+	t, err := translate(path, options{isForConsole: true})
+	if err != nil {
+		return nil, false
+	}
+	return t.ParseForConsole(path)
+}
+
 // Import returns the settings that do what a pgbouncer.ini does, with PgBouncer's defaults where Fencepost's are others, and a
 // note for each setting that Fencepost does not have; those are comments in the text. An error is one of reading the files.
 func Import(path string) (*config.Translation, error) {
@@ -37,17 +46,22 @@ type options struct {
 	// isSaved says that the result may be used in another working directory, so logfile and pidfile must be absolute. A process that
 	// runs from the ini leaves them relative, because its user may have no access to the directories above.
 	isSaved bool
+	// isForConsole skips the mistakes that do not hide where the process listens.
+	isForConsole bool
 }
 
 func translate(path string, o options) (*config.Translation, error) {
-	entries, strays, err := readINI(path)
+	entries, strays, err := readINI(path, o)
 	if err != nil {
-		return nil, err
+		return nil, blameFormat(path, err)
+	}
+	if o.isForConsole {
+		entries = slices.DeleteFunc(entries, func(e entry) bool { return e.section != "pgbouncer" && !config.MentionsAddress(e.key) })
 	}
 	empty := !slices.ContainsFunc(entries, func(e entry) bool { return e.section == "pgbouncer" })
 	if empty {
 		if text, err := textfile.Read(path); err != nil || !o.mayBeEmpty || !slices.Contains(strings.Fields(string(text)), "[pgbouncer]") {
-			return nil, fmt.Errorf("%s: the section [pgbouncer] is missing or empty", path)
+			return nil, blameFormat(path, fmt.Errorf("%s: the section [pgbouncer] is missing or empty", path))
 		}
 	}
 	im := importer{options: o, socketDir: "/tmp", file: filepath.Base(path), at: filepath.Base(path)}
@@ -71,7 +85,7 @@ func translate(path string, o options) (*config.Translation, error) {
 		}
 	}
 	im.outside(entries)
-	if len(im.refusals) > 0 {
+	if len(im.refusals) > 0 && !o.isForConsole {
 		return nil, &config.Problems{Path: path, List: im.refusals}
 	}
 	im.made.Text = im.out.String()
@@ -132,7 +146,7 @@ func (im *importer) process(entries []entry) error {
 			im.note(e, "Go's default ciphers replace OpenSSL's groups; list individual ciphers to restrict them")
 			e.value = "default"
 		}
-		e = respelled(e)
+		e = respelled(im.noteComment(e))
 		if im.isSaved && (e.key == "logfile" || e.key == "pidfile") {
 			e.value = absolute(e.value)
 		}
@@ -173,7 +187,7 @@ func (im *importer) databases(entries []entry) error {
 				if err := urlError(p.at, p.value); err != nil {
 					return err
 				}
-				host = p.value
+				host = im.noteComment(p).value
 			case p.key == "port":
 				port = p.value
 			case p.key == "password" && !slices.ContainsFunc(all, func(o entry) bool { return o.key == "user" }):
@@ -183,7 +197,7 @@ func (im *importer) databases(entries []entry) error {
 				rest = append(rest, p)
 			case inherits(p):
 			default:
-				rest = append(rest, respelled(p))
+				rest = append(rest, respelled(im.noteComment(p)))
 			}
 		}
 		im.hosts(e, strings.Split(host, ","), strings.Split(port, ","))
@@ -229,7 +243,7 @@ func (im *importer) users(entries []entry) error {
 		im.line("\n[users.%s]", quote(e.key))
 		for _, p := range all {
 			if !im.unknown(p) && !inherits(p) {
-				im.setting(respelled(p), reflect.TypeFor[config.User]())
+				im.setting(respelled(im.noteComment(p)), reflect.TypeFor[config.User]())
 			}
 		}
 	}

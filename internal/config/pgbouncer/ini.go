@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"fencepost/internal/config"
 	"fencepost/internal/textfile"
 )
 
@@ -25,8 +26,8 @@ const maxIncludes = 10
 // readINI returns the settings of a file and of those it includes (%include, relative to the working directory, as
 // PgBouncer has it), in order; of a key that is there twice the last. strays are the places of textfile.StrayCR. The error names
 // file and line.
-func readINI(path string) (entries []entry, strays []string, err error) {
-	var r iniReader
+func readINI(path string, o options) (entries []entry, strays []string, err error) {
+	r := iniReader{options: o}
 	if err := r.file(path, 0); err != nil {
 		return nil, nil, err
 	}
@@ -44,6 +45,7 @@ func readINI(path string) (entries []entry, strays []string, err error) {
 }
 
 type iniReader struct {
+	options
 	section string
 	entries []entry
 	strays  []string
@@ -67,7 +69,7 @@ func (r *iniReader) file(path string, depth int) error {
 		case line == "" || line[0] == ';' || line[0] == '#':
 			continue
 		case strings.HasPrefix(line, "%include"):
-			if err := r.file(strings.TrimSpace(strings.TrimPrefix(line, "%include")), depth+1); err != nil {
+			if err := r.include(at, strings.TrimSpace(strings.TrimPrefix(line, "%include")), depth+1); err != nil {
 				return err
 			}
 			continue
@@ -79,12 +81,29 @@ func (r *iniReader) file(path string, depth int) error {
 			continue
 		}
 		key, rest, err := cutKey(line)
+		if err != nil && r.isForConsole && !config.MentionsAddress(line) {
+			continue
+		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", at, err)
 		}
 		r.entries = append(r.entries, entry{at, r.section, key, rest})
 	}
 	return nil
+}
+
+func (r *iniReader) include(at, path string, depth int) error {
+	mayHaveAddress := r.section == "" || r.section == "pgbouncer"
+	err := r.file(path, depth)
+	switch {
+	case !errors.Is(err, os.ErrNotExist):
+		return err
+	case r.isForConsole && !mayHaveAddress:
+		return nil
+	case spacedComment.MatchString(path):
+		return fmt.Errorf("%s: %%include: %s", at, commentRule)
+	}
+	return fmt.Errorf("%s: %w", at, err)
 }
 
 var commentedSection = regexp.MustCompile(`^\[\w+\]\s*[;#]`)
@@ -136,10 +155,14 @@ func pairs(e entry) (all []entry, err error) {
 			return nil, err
 		}
 	}
+	mayBeInComment := false
 	for s := strings.TrimSpace(e.value); s != ""; s = strings.TrimSpace(s) {
 		key, rest, ok := strings.Cut(s, "=")
 		if key = strings.TrimSpace(key); !ok || key == "" || strings.ContainsAny(key, " \t'") {
-			return nil, fmt.Errorf("%s: %s is not a list of key=value", e.at, e.key) // the text may hold a password
+			if strings.IndexAny(s, ";#") == 0 || mayBeInComment {
+				return nil, fmt.Errorf("%s: %s: %s", e.at, e.key, commentRule)
+			}
+			return nil, fmt.Errorf("%s: %s is not a list of key=value. Put a value with spaces in single quotes", e.at, e.key) // the text may hold a password
 		}
 		empty := key == "host" && nextPair.MatchString(rest)
 		rest = strings.TrimLeft(rest, " \t")
@@ -155,7 +178,8 @@ func pairs(e entry) (all []entry, err error) {
 			if end < 0 {
 				end = len(rest)
 			}
-			value, s = rest[:end], rest[end:]
+			value, s = numberBeforeComment(key, rest[:end]), rest[end:]
+			mayBeInComment = mayBeInComment || strings.ContainsAny(key+rest[:end], ";#")
 		}
 		all = slices.DeleteFunc(all, func(o entry) bool { return o.key == key }) // the last one counts
 		all = append(all, entry{e.at, e.section, key, value})

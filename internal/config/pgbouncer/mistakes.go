@@ -58,6 +58,9 @@ func (im *importer) unknown(e entry) bool {
 	if e.section != "pgbouncer" && slices.Contains(keys["pgbouncer"], e.key) {
 		hint = " here, it belongs to [pgbouncer]"
 	}
+	if strings.IndexAny(e.key, ";#") == 0 {
+		hint = "; " + commentRule
+	}
 	im.line("# without effect: %s", quote(e.key))
 	im.mistake(e, "has no effect; the key is unknown"+hint)
 	return true
