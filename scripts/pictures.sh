@@ -90,14 +90,14 @@ for _ in {1..7}; do
 	PGAPPNAME=web psql -Xqc 'DELETE FROM stock WHERE id = 1' &
 done
 sleep 3
-tmux -f /dev/null new-session -d -x 100 -y 13 'env -u PGPASSWORD -u NO_COLOR fencepost top -c fencepost-1.toml'
+tmux -f /dev/null new-session -d -x 100 -y 21 'env -u PGPASSWORD -u NO_COLOR fencepost top -c fencepost-1.toml'
 eventually top_shows Holders
 tmux send-keys 7
 eventually top_shows billing
 echo '<meta charset="utf-8"><body style="background: black; color: white"><pre style="margin: 14px; font: 14px/20px monospace">' >top.html
 # The code for the default background would make aha draw the selected row black on black.
 tmux capture-pane -peN | sed 's/\x1b\[49m//g' | aha --black --no-header >>top.html
-screenshot "file://$PWD/top.html" 890,290 top.png
+screenshot "file://$PWD/top.html" 890,450 top.png
 
 cp story.svg status-page.png top.png $lab/repo/docs/pictures/
 step "done"

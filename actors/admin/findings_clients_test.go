@@ -6,6 +6,7 @@ import (
 
 	"fencepost/actors/frontend"
 	"fencepost/actors/lane"
+	"fencepost/actors/shard/story"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/senterrors"
 )
@@ -79,6 +80,15 @@ func TestErrorsOfAFailoverAdviseNoPromotionAfterIt(t *testing.T) {
 		p.calm()
 		p.shards[0].set(func(s *fakeShard) { s.row.View.Since = time.Now() })
 		has(t, fetch(p, "/", ""), "got an error in the last minute", "has found the shard's primary since", "!promote")
+
+		book := &story.Book{Shard: "main"}
+		book.Decided(time.Now().Add(-time.Hour), story.Primary{Host: "10.0.0.2:5433"}, "", false, nil)
+		book.Decided(time.Now().Add(-time.Second), story.Primary{}, "", false, nil)
+		book.Decided(time.Now(), story.Primary{Host: "10.0.0.1:5433"}, "", false, nil)
+		p.shards[0].set(func(s *fakeShard) { s.row.Stories = book })
+		has(t, p.leadsWith(t, "Shard main has failed over to 10.0.0.1:5433"), "50 times", "!does not answer", "!promote")
+		time.Sleep(senterrors.Window)
+		p.isGreen(t)
 	})
 }
 

@@ -100,6 +100,15 @@ func TestFindingsOfAShard(t *testing.T) {
 				r.Hosts[1].Lag = behind
 				r.Hosts[1].Last.LagBytes = behind.Bytes
 			}},
+			{"has a host that does not answer", "1. Keep 10.0.0.2", func(r *shard.Row) {
+				r.Hosts[1].Last.Verdict = role.Writable
+				r.Hosts[1].Failure = role.Fact{At: time.Now(), Why: "refused"}
+			}},
+			{"has a host that does not answer", "leave the server running", func(r *shard.Row) {
+				r.Hosts[0].Last.Started = time.Now()
+				r.Hosts[1].Last = r.Hosts[0].Last
+				r.Hosts[1].Failure = role.Fact{At: time.Now(), Why: "refused"}
+			}},
 			{"has a standby that is left behind", "save its data before you run pg_rewind", func(r *shard.Row) {
 				r.Hosts[1].Lag.Astray = "it is left behind"
 				r.Hosts[1].ReadsWhy = "it is left behind"
@@ -121,7 +130,7 @@ func TestTwoPrimariesAreCompared(t *testing.T) {
 			s.row.Held = election.Held{OldPrimary: s.row.Hosts[0].Host, Candidate: s.row.Hosts[1].Host, Objection: role.Contested}
 			s.row.View.Hint = "Run FORGET or ACCEPT."
 		})
-		has(t, fetch(p, "/", "text/html"), "without your choice", "an unknown amount", "!committed no write", "!needs an operator",
+		has(t, fetch(p, "/", "text/html"), "without your choice", "!manager reports", "!most standbys", "an unknown amount", "!committed no write", "!needs an operator",
 			"<code>FORGET main;</code>", "<code>ACCEPT main;</code>", "<code>psql -h")
 		p.shards[0].set(func(s *fakeShard) {
 			old := &s.row.Hosts[0].Last

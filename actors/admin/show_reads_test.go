@@ -43,7 +43,7 @@ func TestReadsAreShown(t *testing.T) {
 			`fencepost_pool_read_wait_seconds_bucket{database="app",user="app_owner",le="0.0001"} 4`,
 			`fencepost_shard_read_questions_total{server="primary",shard="main"} 5`,
 			`fencepost_shard_read_questions_total{server="standby",shard="main"} 3`,
-			`<td class="n">24<td class="n">75.0<td class="n"><data value="100">100 µs</data><td class="n"><data value="30000">30 ms</data><td class="n">6<td class="prose">behind=4, pinned=2`,
+			`<td class="n">24<td class="n">75.0<td class="n"><data value="100">100 µs</data><td class="n"><data value="30000">30 ms</data><td class="n">6<td class="prose"><div title="behind">no standby caught up in time (4)</div><div title="pinned">`,
 		} {
 			if !strings.Contains(after, want) {
 				t.Errorf("no %s", want)

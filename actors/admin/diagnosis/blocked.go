@@ -12,11 +12,11 @@ import (
 // This file finds the clients that have a server connection and wait on the server. They do so whether or not their pool is full.
 
 // blockedClients returns a Crowd whose holders are only such clients of a pool, or nil if it has none.
-func blockedClients(key lane.PoolKey, held []survey.Holder) *Crowd {
+func blockedClients(key lane.PoolKey, s *survey.Survey) *Crowd {
 	c := &Crowd{Pool: key}
-	for i := range held {
-		if held[i].Pool == key && isBlocked(&held[i]) {
-			c.holders = append(c.holders, held[i])
+	for i := range s.Holders {
+		if s.Holders[i].Pool == key && isBlocked(&s.Holders[i]) {
+			c.holders = append(c.holders, s.Holders[i])
 		}
 	}
 	if len(c.holders) == 0 {
@@ -30,6 +30,7 @@ func blockedClients(key lane.PoolKey, held []survey.Holder) *Crowd {
 		c.culprits = c.holders
 		c.findRoot()
 	}
+	c.noteServer(s)
 	return c
 }
 
@@ -48,7 +49,7 @@ func (all *findings) addBlocked(shardName string, c *Crowd) {
 	f.fact("%s on %s as user %q; the first has waited %s.",
 		waiting(len(c.holders), "statement"), oldest.Host, c.Pool.ServerUser, prose.Duration(oldest.InState))
 	if c.root != nil {
-		f.fact("%s", c.root.describe())
+		f.fact("%s", c.describeBlockers())
 	}
 	f.Statements = c.Statements()
 	f.Steps = c.steps()

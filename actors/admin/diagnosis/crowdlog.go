@@ -27,7 +27,7 @@ func (c *Crowd) LogEntry() LogEntry {
 		e.States[c.holders[i].State]++
 	}
 	if c.root != nil {
-		e.Blocker = c.root.describe()
+		e.Blocker = c.describeBlockers()
 		e.BlockerQuery = c.root.Query
 	}
 	return e

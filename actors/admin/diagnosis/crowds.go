@@ -68,6 +68,10 @@ type Crowd struct {
 	// Root is what most culprits wait for, if the cause is a lock with a lasting root. roots is the number of all such roots.
 	root  *blocker
 	roots int
+	// ahead are the waiting statements between root and most of these culprits. It is nil if root itself blocks them.
+	ahead []*blocker
+	// server is the one on which the culprits run.
+	server server
 	// firstBlocked is the index of the first culprit that waits for root.
 	firstBlocked int
 	waiters      []frontend.WaiterRow // the longest wait first
@@ -119,6 +123,12 @@ func crowd(key lane.PoolKey, waited time.Duration, all []survey.Holder) *Crowd {
 	return c
 }
 
+func (c *Crowd) noteServer(s *survey.Survey) {
+	if len(c.culprits) > 0 {
+		c.server = findServer(s, c.culprits[c.firstBlocked].Host)
+	}
+}
+
 func (c *Crowd) findRoot() {
 	blocked := map[rootID]int{}
 	most := 0
@@ -136,6 +146,7 @@ func (c *Crowd) findRoot() {
 		}
 	}
 	c.roots = len(blocked)
+	c.findQueue()
 }
 
 // rootID tells roots apart. A prepared transaction has no process, but its statement contains its name.
@@ -169,6 +180,7 @@ func ExplainWaits(s *survey.Survey, waits map[lane.PoolKey]time.Duration) (found
 		if c := crowd(p.Key, waits[p.Key], s.Holders); c != nil && waitsForHolders(p, c) {
 			c.waiters = slices.DeleteFunc(slices.Clone(s.Waiters), func(w frontend.WaiterRow) bool { return w.Pool != p.Key })
 			c.limit = p.Stall.Limit
+			c.noteServer(s)
 			found = append(found, c)
 		}
 	}

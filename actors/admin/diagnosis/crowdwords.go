@@ -24,16 +24,15 @@ func (c *Crowd) Headline() string {
 		return "Commits in database " + c.Pool.Database + " wait for a synchronous standby"
 	case c.root == nil:
 		return clients + " wait: the pool is held by " + c.holdersInWords()
+	case c.ahead != nil:
+		return fmt.Sprintf("%s are queued behind a waiting %s of %s", clients, c.ahead[0].command(), c.ahead[0].name())
 	case c.root.ForStandby:
 		return clients + " are blocked by a commit that waits for a synchronous standby"
 	case c.root.Kind == survey.PreparedTransaction:
 		return clients + " wait for a lock held by a prepared transaction"
 	}
-	holder := fmt.Sprintf("server process %d", c.root.ServerPID)
-	if c.root.Application != "" {
-		holder = fmt.Sprintf("the application %q", c.root.Application)
-	}
-	if c.root.State == frontend.IdleInTransaction {
+	holder := c.root.name()
+	if c.root.State == frontend.IdleInTransaction && !c.root.IsBackup() {
 		holder += ", which is idle in transaction"
 	}
 	return clients + " wait for a lock held by " + holder
@@ -68,9 +67,9 @@ func (c *Crowd) Cause() string {
 	text := fmt.Sprintf("%s is full, with %s in use. Of these, %s %s held by %s", pool, inUse, count, verb, c.holdersInWords())
 	switch {
 	case c.roots > 1:
-		return fmt.Sprintf("%s. %s SHOW HOLDERS has %s.", text, c.root.describe(), prose.Count(c.roots-1, "more blocker"))
+		return fmt.Sprintf("%s. %s SHOW HOLDERS has %s.", text, c.describeBlockers(), prose.Count(c.roots-1, "more blocker"))
 	case c.root != nil:
-		return text + ". " + c.root.describe()
+		return text + ". " + c.describeBlockers()
 	case c.cause == locked:
 		return text + ". No single transaction was found that holds the lock for long."
 	}
@@ -101,8 +100,10 @@ func (c *Crowd) steps() []string {
 	switch {
 	case c.blamesLimit():
 		return []string{adviceAtLimit(c.limit)}
+	case c.ahead != nil:
+		return c.queueSteps()
 	case c.root != nil:
-		return []string{c.root.advice()}
+		return []string{c.root.advice(c.server)}
 	case c.cause == slow && c.culprits[0].Wait == nil:
 		oldest := &c.culprits[0]
 		return []string{fmt.Sprintf("Run SELECT pg_blocking_pids(%d) on %s. If that names no blocker, look at the statements' plans.", oldest.ServerPID, oldest.Host)}
@@ -112,7 +113,7 @@ func (c *Crowd) steps() []string {
 		if c.culprits[0].Held < frontend.LongWait { // It will soon end by itself.
 			return []string{c.cause.advice}
 		}
-		return []string{free + killCaveat(&c.culprits[0].HolderRow), c.cause.advice}
+		return []string{free + killCaveat(&c.culprits[0].HolderRow, c.server), c.cause.advice}
 	}
 	return []string{c.cause.advice}
 }
@@ -133,8 +134,8 @@ func adviceAtLimit(limit string) string {
 
 // killCaveat follows the advice to run KILL_CLIENT, and is empty unless a statement is running. Fencepost does not cancel a write that
 // could then commit without its standby (docs/dev/decisions/0035-our-cancels-and-commits.md).
-func killCaveat(h *frontend.HolderRow) string {
-	if h.State != frontend.Active {
+func killCaveat(h *frontend.HolderRow, on server) string {
+	if h.State != frontend.Active || on.isAsynchronous {
 		return ""
 	}
 	return fmt.Sprintf(" But with synchronous replication, a write in autocommit mode runs on and commits. "+
@@ -154,6 +155,9 @@ func (c *Crowd) Statements() []string {
 		if query != "" {
 			lines = append(lines, whose+": "+query)
 		}
+	}
+	if c.ahead != nil {
+		add("The statement to cancel", c.ahead[0].Query)
 	}
 	if c.root != nil {
 		add("The blocker's last statement", c.root.Query)

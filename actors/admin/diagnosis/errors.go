@@ -59,9 +59,8 @@ func (all *findings) checkErrors(recent senterrors.Recent, shards []survey.Shard
 			all.addErrors(Past, s, now)
 		}
 	}
-	noCause := func(*senterrors.Entry) *Finding { return nil }
-	routine := slices.DeleteFunc(groupErrors(recent.Routine, noCause, elected, now), func(s *errorSeries) bool {
-		return s.current == 0 || len(s.entries) < leastRoutineErrors
+	routine := slices.DeleteFunc(groupErrors(recent.Routine, all.findFailover, elected, now), func(s *errorSeries) bool {
+		return s.cause != nil || s.current == 0 || len(s.entries) < leastRoutineErrors
 	})
 	for _, s := range routine[:min(len(routine), maxErrorKinds)] {
 		all.addErrors(RepeatedErrors, s, now)
@@ -80,7 +79,7 @@ func (all *findings) findCause(e *senterrors.Entry) *Finding {
 			return f
 		}
 	}
-	return nil
+	return all.findFailover(e)
 }
 
 // groupErrors returns the commonest series first. elected has the time since which each shard has had its primary.

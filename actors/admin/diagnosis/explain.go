@@ -143,11 +143,11 @@ func (e *explanation) change(settings *survey.Shard) {
 	case e.withheld != "":
 		e.say("Writes resume when that reason no longer applies.")
 	case e.Held.Objection == role.ContestedAndStale:
-		e.say("%s lacks commits, so it is elected only when a cluster manager or DNS names it, when the old primary or most standbys follow it, or by ACCEPT.",
-			e.Held.Candidate)
+		e.say("%s lacks commits, so it is elected only by ACCEPT, or if %s.",
+			e.Held.Candidate, endorsements(e.Row, "the old primary becomes its standby"))
 	case e.Held.Objection == role.Contested:
-		e.say("%s is elected when the old primary stops, turns read-only or is silent for %s (unhealthy_after), when a cluster manager names it, or by ACCEPT.",
-			e.Held.Candidate, prose.Duration(settings.UnhealthyAfter))
+		givesWay := fmt.Sprintf("the old primary stops, turns read-only or is silent for %s (unhealthy_after)", prose.Duration(settings.UnhealthyAfter))
+		e.say("%s is elected by ACCEPT, or if %s.", e.Held.Candidate, endorsements(e.Row, givesWay))
 	case e.Held.Candidate != "":
 		e.say("The old primary is elected when it answers again, and so is a standby that is promoted. %s is elected only by ACCEPT.", e.Held.Candidate)
 	case v.Elected == "" && v.Floor == 0:

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"fencepost/actors/lane"
+	"fencepost/actors/shard/story"
 )
 
 // Finding is one thing that is wrong, and what to do about it. The status page, its plain text and SHOW EXPLANATIONS all begin
@@ -31,6 +32,8 @@ type Finding struct {
 	queue      lane.PoolKey
 	// blamesPoolSize is set if nothing was found against the holders of that pool.
 	blamesPoolSize bool
+	// failover is set if the finding is about one. It explains the errors of that time.
+	failover *story.Story
 	// isShutdown is set if this is why clients are told to connect elsewhere.
 	isShutdown bool
 }

@@ -34,10 +34,10 @@ func (d shardDiagnosis) twoPrimaries() {
 		d.stalePromotion(f, old)
 		return
 	}
-	f.fact("The promoted server takes over without your choice if the old primary stops, turns read-only or is silent for too long (unhealthy_after). " +
-		"It also does if a cluster manager reports it, most standbys follow it, or the primary's DNS name moves to it.")
+	f.fact("The promoted server takes over without your choice if %s.",
+		endorsements(d.Row, "the old primary stops, turns read-only or is silent for too long (unhealthy_after)"))
 	d.compareWrites(f)
-	f.step("Find out who promoted %s, and pause your cluster manager. For now, do not stop or restart the old primary, cut it off or make it read-only.", promoted)
+	f.step("Find out who promoted %s, and pause %s. For now, do not stop or restart the old primary, cut it off or make it read-only.", promoted, theManager(d.Row))
 	f.step("Take one of the next two steps. Commits that only the stopped server has will be missing. Save its data before you rewind or rebuild it.")
 	f.step("Keep %s: stop %s, then run FORGET %s; on the admin console.", old, promoted, shard.InCommand(d.Name))
 	f.step("Or switch to %[1]s: stop %[2]s, or run ACCEPT %[3]s; and then stop %[2]s.", promoted, old, shard.InCommand(d.Name))
@@ -47,9 +47,9 @@ func (d shardDiagnosis) twoPrimaries() {
 func (d shardDiagnosis) stalePromotion(f *Finding, old string) {
 	promoted := d.Held.Candidate
 	f.fact("%s lacks commits from well before its promotion.", promoted)
-	f.fact("It takes over without your choice only if a cluster manager reports it, most standbys follow it, or the primary's DNS name moves to it.")
+	f.fact("It takes over without your choice only if %s.", endorsements(d.Row, "the old primary becomes its standby"))
 	d.compareWrites(f)
-	f.step("Find out who promoted %s, and pause your cluster manager. Save the data of the server that you give up before you rewind or rebuild it.", promoted)
+	f.step("Find out who promoted %s, and pause %s. Save the data of the server that you give up before you rewind or rebuild it.", promoted, theManager(d.Row))
 	f.step("Keep %s: run FORGET %s; on the admin console.", old, shard.InCommand(d.Name))
 	f.step("Or switch to %s and give up those commits: run ACCEPT %s; and then stop %s.", promoted, shard.InCommand(d.Name), old)
 }

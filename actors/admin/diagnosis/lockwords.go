@@ -28,13 +28,29 @@ func (r *blocker) describe() string {
 }
 
 func (r *blocker) describeAsChecked() string {
-	var who string
-	switch {
-	case r.Kind == survey.PreparedTransaction:
+	switch r.Kind {
+	case survey.PreparedTransaction:
 		return fmt.Sprintf("The blocker is a prepared transaction of user %s in database %s on %s, which was prepared %s ago.",
 			r.User, r.Pool.Database, r.Host, prose.Duration(r.InTransaction))
-	case r.Kind == survey.ServerProcess:
+	case survey.ServerProcess:
 		return fmt.Sprintf("The blocker is one of the server's own processes (pid %d on %s), such as autovacuum or the replay of WAL.", r.ServerPID, r.Host)
+	default:
+		return fmt.Sprintf("The blocker is %s. %s", r.who(), r.activity())
+	}
+}
+
+// name is short enough for a headline.
+func (r *blocker) name() string {
+	if r.Application == "" {
+		return fmt.Sprintf("server process %d", r.ServerPID)
+	}
+	return fmt.Sprintf("the application %q", r.Application)
+}
+
+// who says whose session it is.
+func (r *blocker) who() string {
+	var who string
+	switch {
 	case r.State == survey.Cleaning:
 		who = "a statement whose client has left"
 	case r.Kind == survey.OwnClient:
@@ -48,13 +64,15 @@ func (r *blocker) describeAsChecked() string {
 	if r.Application != "" {
 		facts = fmt.Sprintf("application %q, %s", r.Application, facts)
 	}
-	return fmt.Sprintf("The blocker is %s (%s). %s", who, facts, r.activity())
+	return fmt.Sprintf("%s (%s)", who, facts)
 }
 
 func (r *blocker) activity() string {
 	switch {
 	case r.ForStandby:
 		return "Its commit waits for a synchronous standby."
+	case r.IsBackup():
+		return "It is a backup."
 	case r.State == survey.StateUnknown:
 		return "The server shows what it does only to its own role and to members of pg_monitor."
 	case r.InState < r.InTransaction/2:
@@ -68,7 +86,7 @@ func (r *blocker) activity() string {
 }
 
 // advice says how to free the lock, and what that costs.
-func (r *blocker) advice() string {
+func (r *blocker) advice(on server) string {
 	inspect := fmt.Sprintf("See what the blocker does, as a superuser on %s: SELECT * FROM pg_stat_activity WHERE pid = %d.", r.Host, r.ServerPID)
 	command := fmt.Sprintf("%s; on %s", r.EndWith(), r.Host)
 	switch {
@@ -77,6 +95,10 @@ func (r *blocker) advice() string {
 	case r.Kind == survey.PreparedTransaction:
 		return "Find it in pg_prepared_xacts, and have its transaction manager finish it. " +
 			"Run COMMIT PREPARED or ROLLBACK PREPARED yourself only if you know the manager's decision: other databases may have committed their part."
+	case r.IsBackup():
+		return "Let the backup finish. It blocks only statements such as ALTER TABLE or TRUNCATE. Cancel such a statement, or others will queue behind it."
+	case r.Kind == survey.ServerProcess && on.isPrimary:
+		return inspect + " If it is a vacuum to prevent wraparound, let it finish: it would only start again."
 	case r.Kind == survey.ServerProcess:
 		return inspect + " On a standby, the lock lasts until the primary's transaction that took it has ended and was replayed."
 	case r.State == survey.Cleaning:
@@ -88,7 +110,7 @@ func (r *blocker) advice() string {
 	}
 	end := fmt.Sprintf("To disconnect the blocker, run %s. That releases its locks, and rolls back any open transaction.", command)
 	if r.Kind == survey.OwnClient || r.Kind == survey.MembersClient {
-		end += killCaveat(&r.HolderRow)
+		end += killCaveat(&r.HolderRow, on)
 	}
 	switch r.State {
 	case survey.StateUnknown:

@@ -38,7 +38,7 @@ func (d shardDiagnosis) lostCommits() {
 	f.step("To check what is missing, run %s in the saved directory: it lists the commits and the changed blocks. "+
 		"An error about an invalid record length marks the normal end of the WAL. If it lists no COMMIT, nothing was lost. "+
 		"To read the rows, start a copy of that directory with archive_mode = off and copies of its tablespaces, where no client can reach it.", strings.Join(dumps, " or "))
-	f.step("When the data is saved, resume the cluster manager, and end this warning on the admin console: %s;", strings.Join(commands, "; "))
+	f.step("When the data is saved, resume %s, and end this warning on the admin console: %s;", theManager(d.Row), strings.Join(commands, "; "))
 }
 
 // howToSave is the first step for an old primary. It depends on what that server has become, since it must not be stopped if it is
@@ -50,9 +50,9 @@ func (d shardDiagnosis) howToSave(l lost.Failover) string {
 		return fmt.Sprintf("Save what is left of the old primary's data: its WAL archive, backups and disk snapshots, and any standby that is left behind. "+
 			"%s has been in service again, so it has probably been rewound or rebuilt.", old)
 	}
-	return fmt.Sprintf("Save the old primary's data: first pause the cluster manager, if you have one, so that it cannot rewind or rebuild that server. "+
+	return fmt.Sprintf("Save the old primary's data: first pause %s, so that it cannot rewind or rebuild that server. "+
 		"Then stop PostgreSQL on %s if it runs (in immediate mode, which removes no WAL), and copy its data directory with pg_wal and tablespaces. "+
-		"It may have the only copy of these commits.", old)
+		"It may have the only copy of these commits.", theManager(d.Row), old)
 }
 
 // hasReturned reports whether the old primary of a failover has been a primary or a working standby since.

@@ -51,7 +51,7 @@ func (all *findings) checkPools(shardName string, s *survey.Survey, crowds []*Cr
 			f := found.addQueue(p, "Clients of database "+p.Key.Database+" have given up after waiting for a server connection")
 			f.step("The pool has room at this moment. SHOW QUERIES says which statements have taken its time.")
 		}
-		if c := blockedClients(p.Key, s.Holders); c != nil {
+		if c := blockedClients(p.Key, s); c != nil {
 			found.addBlocked(shardName, c)
 		}
 	}
@@ -119,6 +119,7 @@ func (all *findings) addFullPool(p *survey.Pool, c *Crowd) {
 	case p.IsCongested:
 		f.fact("Quick transactions may overtake. They can get up to %s (quick_pool_size), and have %d now.",
 			prose.Count(p.Spec.Quick, "extra connection"), p.Extras)
+	case c.ahead != nil: // Further connections would join the same queue.
 	case p.Spec.Quick == 0 && !p.Spec.Session:
 		f.step("To keep quick transactions running meanwhile, run SET quick_pool_size = 2; on the admin console. " +
 			"Each full pool may then open two more server connections.")

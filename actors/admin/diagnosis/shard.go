@@ -13,7 +13,6 @@ import (
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/health"
-	"fencepost/actors/shard/lost"
 	"fencepost/cluster/readiness"
 	"fencepost/internal/role"
 )
@@ -52,10 +51,13 @@ func (all *findings) checkShard(described *survey.Shard, s *survey.Survey) {
 	if stopsClients && len(*all) > before {
 		(*all)[len(*all)-1].stopsShard = true
 	}
+	oldPrimary := d.failover(described.Stories)
 	d.remainingHints()
 	for i := range d.Hosts {
 		d.farBehind(&d.Hosts[i])
-		d.silentHost(&d.Hosts[i])
+		if d.Hosts[i].Host != oldPrimary {
+			d.silentHost(&d.Hosts[i])
+		}
 	}
 }
 
@@ -91,7 +93,11 @@ func (d shardDiagnosis) primary() {
 	case withheldPrimary(d.Row) != "":
 		f := d.add(Outage, "has stopped writes to its primary")
 		f.fact("%s gets no writes: %s.", withheldPrimary(d.Row), d.View.Explanation.Tell(d.now))
-		f.step("%s", cmp.Or(Hint(d.Row), "Finish the switchover if one is under way; else look for missing members in SHOW FLEET."))
+		step := "Finish the switchover if one is under way."
+		if d.survey.Fleet != nil {
+			step += " Otherwise look for missing members in SHOW FLEET."
+		}
+		f.step("%s", cmp.Or(Hint(d.Row), step))
 	case d.View.Elected == "":
 		d.noPrimary()
 	default:
@@ -208,7 +214,9 @@ func (d shardDiagnosis) readOnlyPrimary(host string) {
 		"The column sourcefile of pg_settings says where it is set.")
 	f.step("When writes are safe, turn it off there, for example with ALTER SYSTEM RESET default_transaction_read_only; and then SELECT pg_reload_conf(); " +
 		"Writes resume by themselves.")
-	f.step("Promote nothing: the primary is running.")
+	if len(d.Hosts) > 1 {
+		f.step("Promote nothing: the primary is running.")
+	}
 }
 
 func (d shardDiagnosis) nameBestStandby(f *Finding) {
@@ -253,7 +261,10 @@ func (d shardDiagnosis) doubt() {
 		f.step("%s", Hint(d.Row))
 		return
 	}
-	f.step("If this lasts, check the load of %s and the network to it. Do not promote a standby while it may still be running.", d.View.Elected)
+	f.step("If this lasts, check the load of %s and the network to it.", d.View.Elected)
+	if len(d.Hosts) > 1 {
+		f.step("Do not promote a standby while the primary may still be running.")
+	}
 	if d.State != health.Healthy {
 		d.nameBestStandby(f)
 	}
@@ -298,40 +309,14 @@ func (d shardDiagnosis) farBehind(h *shard.HostRow) {
 		f.fact("It has not received most of that WAL, so its replication connection is slow or broken.")
 		f.step("Read the standby's log, and check its primary_conninfo and pg_stat_replication on the primary.")
 	}
-	f.step("Do not switch over to it until it has caught up. If the primary fails, promote the standby that has received the most WAL.")
+	f.step("Do not switch over to it until it has caught up.")
+	if len(d.Hosts) > 2 && len(d.Sources) == 0 {
+		f.step("If the primary fails, promote the standby that has received the most WAL.")
+	}
 	if h.Reads {
 		f.fact("It is still available for reads, so clients that read from it can get old data.")
 		f.step(`To stop these reads, give the shard a limit in Fencepost's settings, such as max_lag_time = "10s", and run RELOAD;`)
 	} else {
 		f.fact("It gets no reads.")
 	}
-}
-
-// IsSilent reports whether a host has failed since its last answer, or has not answered a probe for long.
-func IsSilent(h *shard.HostRow) bool {
-	const longSilence = 10 * time.Second
-	return HostRole(h) == RoleUnknown && !h.Pending || h.Late && h.Age >= longSilence
-}
-
-func (d shardDiagnosis) silentHost(h *shard.HostRow) {
-	hasLostCommits := slices.ContainsFunc(d.LostCommits, func(l lost.Failover) bool { return l.From == h.Host })
-	if !serves(d.Row) || !IsSilent(h) || h.Monitor == monitor.Rejected || hasLostCommits {
-		return
-	}
-	f := d.add(Degraded, fmt.Sprintf("has a host that does not answer: %s", h.Host))
-	if why := cmp.Or(h.MonitorErr, h.Failure.Why); why != "" {
-		f.fact("Its last error: %s.", why)
-	}
-	if d.isCutOff {
-		f.step("Check it from another machine, and leave it in Fencepost's hosts setting. It may have become the primary without this member's knowledge.")
-		return
-	}
-	if h.Last.Verdict == role.InRecovery {
-		f.step("It was a standby. Check that it runs, and that this machine can reach it.")
-	} else {
-		// The absence of a warning proves nothing, since commits after the last probe are unknown.
-		f.step("If it was the primary, copy its data directory before you rewind or rebuild it: it may have commits that no other server has.")
-		f.step("If it is down, bring it back as a standby, not as a primary. If it runs, check the network to it, and whether it was promoted.")
-	}
-	f.step("If it is gone for good, remove it from Fencepost's hosts setting.")
 }

@@ -17,6 +17,8 @@ type Process struct {
 	User, Database, Application string
 	// Blockers are the first of the processes that keep this one from a lock.
 	Blockers []uint32
+	// StrongLock is the mode for which it waits on a table or an index, if that is stronger than what queries and writes of rows take.
+	StrongLock string
 
 	// The server shows the remaining fields only to the process's own role and to members of pg_read_all_stats.
 	State, WaitEvent string
@@ -64,6 +66,47 @@ func (g *Graph) Root(pid uint32) *Process {
 	return root
 }
 
+// Ahead returns the clients' requests for strong locks behind which a process is queued, if cancelling them would free it.
+// An example is an ALTER TABLE that waits for a backup. It returns nil if the process would then still wait for somebody else.
+func (g *Graph) Ahead(pid uint32) (ahead []*Process) {
+	seen := map[uint32]bool{pid: true}
+	for queue := []uint32{pid}; len(queue) > 0; queue = queue[1:] {
+		p := g.Processes[queue[0]]
+		if p == nil || len(p.Blockers) == 0 {
+			return nil
+		}
+		canBeCancelled := p.User != "" // A standby's replay of WAL cannot.
+		if p.PID != pid && p.StrongLock != "" && canBeCancelled {
+			ahead = append(ahead, p)
+			continue
+		}
+		for _, blocker := range p.Blockers {
+			if !seen[blocker] {
+				seen[blocker] = true
+				queue = append(queue, blocker)
+			}
+		}
+	}
+	return ahead
+}
+
+// Place counts the processes for which one waits, directly or through others. So a process has a later place than each of its blockers.
+func (g *Graph) Place(pid uint32) int {
+	found := []uint32{pid}
+	for i := 0; i < len(found); i++ {
+		p := g.Processes[found[i]]
+		if p == nil {
+			continue
+		}
+		for _, blocker := range p.Blockers {
+			if !slices.Contains(found, blocker) {
+				found = append(found, blocker)
+			}
+		}
+	}
+	return len(found) - 1
+}
+
 // older prefers a unless b's transaction is older. Both may be nil.
 func older(a, b *Process) *Process {
 	if a == nil || b != nil && b.InTransaction > a.InTransaction {
@@ -72,9 +115,9 @@ func older(a, b *Process) *Process {
 	return a
 }
 
-func (g *Graph) hasHiddenRoot(pids []uint32) bool {
+func (g *Graph) hasHiddenBlocker(pids []uint32) bool {
 	return slices.ContainsFunc(pids, func(pid uint32) bool {
 		root := g.Root(pid)
-		return root != nil && root.IsHidden()
+		return root != nil && root.IsHidden() || slices.ContainsFunc(g.Ahead(pid), (*Process).IsHidden)
 	})
 }

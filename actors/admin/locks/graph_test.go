@@ -1,6 +1,7 @@
 package locks
 
 import (
+	"slices"
 	"testing"
 	"time"
 )
@@ -17,6 +18,36 @@ func TestRoot(t *testing.T) {
 	for pid, what := range map[uint32]string{1: "a running process", 5: "a deadlock", 7: "a chain whose end is missing"} {
 		if root := g.Root(pid); root != nil {
 			t.Errorf("%s has the root %+v", what, root)
+		}
+	}
+}
+
+func TestAhead(t *testing.T) {
+	const holder, alter, truncate, reader, replay, writer, victim = 1, 2, 3, 4, 5, 6, 7
+	const strong = "AccessExclusiveLock"
+	g := &Graph{Processes: map[uint32]*Process{
+		holder:   {PID: holder, User: "u"},
+		alter:    {PID: alter, User: "u", Blockers: []uint32{holder}, StrongLock: strong},
+		truncate: {PID: truncate, User: "u", Blockers: []uint32{holder, alter}, StrongLock: strong},
+		reader:   {PID: reader, User: "u", Blockers: []uint32{alter}},
+		replay:   {PID: replay, Blockers: []uint32{holder}, StrongLock: strong},
+		writer:   {PID: writer, User: "u", Blockers: []uint32{holder}},
+	}}
+	for name, c := range map[string]struct{ blockers, want []uint32 }{
+		"two strong locks":                {[]uint32{alter, truncate}, []uint32{alter, truncate}},
+		"a row of a queued client":        {[]uint32{reader}, []uint32{alter}},
+		"the holder too":                  {[]uint32{alter, holder}, nil},
+		"a prepared transaction too":      {[]uint32{alter, 0}, nil},
+		"the replay of WAL":               {[]uint32{replay}, nil},
+		"another waiter for the same row": {[]uint32{writer}, nil},
+	} {
+		g.Processes[victim] = &Process{PID: victim, User: "u", Blockers: c.blockers}
+		var got []uint32
+		for _, p := range g.Ahead(victim) {
+			got = append(got, p.PID)
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("blocked by %s: %v, want %v", name, got, c.want)
 		}
 	}
 }

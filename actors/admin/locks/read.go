@@ -54,6 +54,10 @@ WHERE NOT wanted.granted AND (wanted.strength, held.strength) <> (5, 5)
   AND wanted.strength + held.strength >= CASE WHEN least(wanted.strength, held.strength) >= 3 THEN 8 ELSE 9 END
 ORDER BY wanted.pid, x.prepared`
 
+// strongLocksQuery takes a list of processes. Every role may read pg_locks, so it also covers those whose statements are hidden.
+const strongLocksQuery = `SELECT json_build_object('PID', pid, 'StrongLock', mode) FROM pg_locks
+WHERE pid IN (%s) AND NOT granted AND locktype = 'relation' AND mode NOT IN ('AccessShareLock', 'RowShareLock', 'RowExclusiveLock')`
+
 // Read finds out who blocks the given processes, on a short connection of its own. It tries a further login only if those before have
 // failed, or may not see what a root does. Neither list may be empty. Read blocks until ctx ends at most.
 func Read(ctx context.Context, dialer backend.Dialer, logins []backend.Target, pids []uint32) (*Graph, error) {
@@ -62,7 +66,7 @@ func Read(ctx context.Context, dialer backend.Dialer, logins []backend.Target, p
 	var firstErr error
 	for _, login := range logins {
 		graph, err := readAs(ctx, dialer, login, pids)
-		if err == nil && !graph.hasHiddenRoot(pids) {
+		if err == nil && !graph.hasHiddenBlocker(pids) {
 			return graph, nil
 		}
 		partial = cmp.Or(partial, graph)
@@ -91,6 +95,7 @@ func readAs(ctx context.Context, dialer backend.Dialer, target backend.Target, p
 	if err := findPrepared(ctx, conn, graph); err != nil {
 		return nil, cmp.Or(ctx.Err(), err)
 	}
+	findStrongLocks(ctx, conn, graph)
 	return graph, nil
 }
 
@@ -138,6 +143,25 @@ func findPrepared(ctx context.Context, conn *side.Conn, graph *Graph) error {
 		graph.prepared[p.PID] = byName[p.GID]
 	}
 	return err
+}
+
+func findStrongLocks(ctx context.Context, conn *side.Conn, graph *Graph) {
+	var waiting []uint32
+	for pid, p := range graph.Processes {
+		if len(p.Blockers) > 0 {
+			waiting = append(waiting, pid)
+		}
+	}
+	if waiting == nil {
+		return
+	}
+	// If a DBA has revoked pg_locks, the roots are still worth knowing.
+	found, _ := queryProcesses(ctx, conn, fmt.Sprintf(strongLocksQuery, sqlList(waiting)))
+	for _, p := range found {
+		if known := graph.Processes[p.PID]; known != nil {
+			known.StrongLock = p.StrongLock
+		}
+	}
 }
 
 // queryProcesses runs a statement whose rows are processes in JSON.

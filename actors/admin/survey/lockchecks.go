@@ -60,6 +60,8 @@ type ServerWait struct {
 	IsAdvisory bool // the lock is an advisory one
 	ForStandby bool
 	Root       *LockRoot // nil if no lasting root was found
+	// Ahead are the waiting requests for strong locks that stand between the statement and Root. Cancelling them frees the statement.
+	Ahead []*LockRoot
 }
 
 // annotate notes on the active holders what they wait for. It checks only the servers that have a holder for which isWanted is true.

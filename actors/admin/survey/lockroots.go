@@ -46,11 +46,15 @@ const (
 )
 
 // LockRoot holds a lock for which holders wait, directly or through others, and waits for no lock itself.
+// The sessions in ServerWait.Ahead are described in the same way.
 type LockRoot struct {
 	frontend.HolderRow
 	Kind       RootKind
 	Member     string // of a MembersClient
 	ForStandby bool   // its commit waits for a synchronous standby
+	// StrongLock is the mode for which a session in ServerWait.Ahead waits, and Place orders such sessions from the front of their queue.
+	StrongLock string
+	Place      int
 	// CheckAge is how long ago the state and the durations were read, and checked is when.
 	CheckAge time.Duration
 	checked  time.Time
@@ -61,19 +65,25 @@ func serverWaits(ops Process, graph *locks.Graph, active []Holder, asked time.Ti
 	waits := map[uint32]*ServerWait{}
 	byProcess := map[*locks.Process]*LockRoot{}
 	var roots []*LockRoot
+	describe := func(p *locks.Process) *LockRoot {
+		if p != nil && byProcess[p] == nil {
+			byProcess[p] = newLockRoot(p, active[0].Host)
+			byProcess[p].Place = graph.Place(p.PID)
+			roots = append(roots, byProcess[p])
+		}
+		return byProcess[p]
+	}
 	for i := range active {
 		h := &active[i]
 		p := graph.Processes[h.ServerPID]
 		if p == nil {
 			continue
 		}
-		root := graph.Root(p.PID)
-		if root != nil && byProcess[root] == nil {
-			byProcess[root] = newLockRoot(root, h.Host)
-			roots = append(roots, byProcess[root])
-		}
-		waits[p.PID] = &ServerWait{query: h.Query, ForLock: len(p.Blockers) > 0, ForStandby: p.WaitsForStandby(), Root: byProcess[root]}
+		waits[p.PID] = &ServerWait{query: h.Query, ForLock: len(p.Blockers) > 0, ForStandby: p.WaitsForStandby(), Root: describe(graph.Root(p.PID))}
 		waits[p.PID].IsAdvisory = p.WaitEvent == "advisory"
+		for _, ahead := range graph.Ahead(p.PID) {
+			waits[p.PID].Ahead = append(waits[p.PID].Ahead, describe(ahead))
+		}
 	}
 	// A client that got its connection after the check began is not the one that the server has named.
 	leastAge := max(LastingRoot, time.Since(asked))
@@ -99,7 +109,7 @@ func (r *LockRoot) isLasting(victim *locks.Process, leastAge time.Duration) bool
 
 // newLockRoot describes a root by what the server says of it.
 func newLockRoot(p *locks.Process, host string) *LockRoot {
-	r := &LockRoot{ForStandby: p.WaitsForStandby(), checked: time.Now()}
+	r := &LockRoot{ForStandby: p.WaitsForStandby(), StrongLock: p.StrongLock, checked: time.Now()}
 	r.HolderRow = frontend.HolderRow{Pool: lane.PoolKey{Database: p.Database, ServerUser: p.User}, User: p.User, Application: p.Application,
 		State: cmp.Or(frontend.HolderState(p.State), StateUnknown), Host: host, ServerPID: p.PID,
 		Held: max(p.InTransaction, p.InState), InState: p.InState, InTransaction: p.InTransaction}
@@ -255,10 +265,13 @@ func (r *LockRoot) origin() string {
 	return "server"
 }
 
-// EndWith is the command that ends the root. It is empty where that could lose a commit, or harm the server.
+// IsBackup reports whether the session is one of pg_dump. Such a session can be idle in its transaction for long while the backup runs.
+func (r *LockRoot) IsBackup() bool { return r.Application == "pg_dump" }
+
+// EndWith is the command that ends the root. It is empty where that could lose a commit or a backup, or harm the server.
 func (r *LockRoot) EndWith() string {
 	switch {
-	case r.ForStandby, r.Kind == PreparedTransaction, r.Kind == ServerProcess, r.State == Cleaning:
+	case r.ForStandby, r.Kind == PreparedTransaction, r.Kind == ServerProcess, r.State == Cleaning, r.IsBackup():
 		return ""
 	case r.Kind == OwnClient:
 		return fmt.Sprintf("KILL_CLIENT %d", r.Client)

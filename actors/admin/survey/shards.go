@@ -55,7 +55,7 @@ type Shard struct {
 	HoldsPromotions             bool
 }
 
-// newShard takes nil for the settings of a shard that a reload has just removed.
+// newShard takes nil for settings that are not needed, or that a reload has just removed.
 func newShard(d ask.Described, settings *config.Shard, queue Queue) Shard {
 	s := Shard{Described: d, Queue: queue}
 	if d.Row != nil {

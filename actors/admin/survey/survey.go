@@ -78,12 +78,16 @@ func Take(ctx context.Context, ops Process) *Survey {
 	return s
 }
 
-// TakePools is Take for the pools, holders and waiters alone. The caller says which pools have kept their clients waiting.
+// TakePools is Take for the pools, their clients and their servers. The caller says which pools have kept their clients waiting.
 func TakePools(ctx context.Context, ops Process, hasLongWait func(*Pool) bool) *Survey {
 	rows, _ := ask.BriefLanes(ctx, ops) // A silent loop shows in LacksHolders.
 	s := &Survey{At: time.Now(), Pools: Pools(rows)}
 	if len(s.crowdedDatabases(hasLongWait)) > 0 {
+		shards := ask.Shards(ops, ops.Shards()...)
 		s.addHolders(ctx, ops, hasLongWait)
+		for _, d := range shards.Answers(ctx) {
+			s.Shards = append(s.Shards, newShard(d, nil, Queue{}))
+		}
 	}
 	return s
 }

@@ -24,7 +24,7 @@ var shrink = flag.Bool("shrink", false, "rewrite the recorded incidents without 
 
 // Each recorded incident is drawn by the page, its plain text, explain and top. All must begin with the expected headline and step.
 // docs/dev/testing.md says how to add one.
-func TestIncidents(t *testing.T) {
+func TestIncidentsInEveryView(t *testing.T) {
 	t.Parallel()
 	files, _ := filepath.Glob("../../../test/incidents/*.json")
 	if len(files) == 0 {

@@ -3,6 +3,7 @@ package cancel
 import (
 	"fmt"
 	"regexp"
+	"strings"
 	"testing"
 
 	"fencepost/internal/wire"
@@ -47,4 +48,15 @@ func TestKillClientZeroEndsNobody(t *testing.T) {
 	Should(t, err)
 	bystander.Asks(t, "SELECT 1", "1")
 	Same(t, "the refusal", Field(refusal, wire.FieldMessage), "client not found")
+}
+
+func TestAdviceOnAnAsynchronousCluster(t *testing.T) {
+	t.Parallel()
+	g := NewGroup(t, Front{Lines: []string{"default_pool_size = 1", `query_wait_timeout = "1h"`}})
+	for _, c := range []*Raw{g.PatientLogin(), g.PatientLogin()} {
+		Must(t, c.Send(Query("SELECT pg_sleep(600)")))
+	}
+	Await(t, "the advice offers KILL_CLIENT", func() bool { return strings.Contains(fmt.Sprint(g.Rows("SHOW EXPLANATIONS")), "KILL_CLIENT") })
+	page := LeadsWith(t, g.Pooler.Fencepost, "Clients of database transaction wait: the pool is held by slow queries")
+	Same(t, "it speaks of synchronous replication", strings.Contains(page, "synchronous"), false)
 }

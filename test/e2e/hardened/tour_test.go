@@ -223,7 +223,7 @@ func (s *site) tourCancel() {
 	release := s.block(c, "INSERT INTO public.notes SELECT n FROM public.one")
 	s.repeatUntil("pg_prepared_xacts", func() { s.Command("SHOW HOLDERS") })
 	c.Socket.Close()
-	s.awaitSQL("'Blockers'", backend.ActivityQuery)
+	s.awaitSQL("'Blockers'", "'StrongLock'", backend.ActivityQuery)
 	release()
 	s.AtRest()
 }

@@ -110,6 +110,12 @@ func TestRootOfALockChain(t *testing.T) {
 		"monitor":      rootIsSeenByTheMonitor,
 		"other member": rootOfAnotherMember,
 		"no login":     rootCannotBeFound,
+
+		"queue behind a backup":   queueBehindABackup,
+		"queue in the pool":       queueInThePool,
+		"queue of another member": queueOfAnotherMember,
+		"queue of a view":         queueOfAView,
+		"queue that is no cause":  queueIsNotTheCause,
 	}
 	for _, version := range Versions(t, "18", "12") {
 		options := ServerOptions(version)
@@ -195,13 +201,19 @@ func rootIsPrepared(t *testing.T, n *pgcluster.Node) {
 	l.says("SHOW HOLDERS", "'order 8'")
 }
 
-func rootOfAnotherMember(t *testing.T, n *pgcluster.Node) {
+// newLockFleet returns the members m1 and m2.
+func newLockFleet(t *testing.T, n *pgcluster.Node) (*lockLab, *Lab) {
 	binds := []string{FreeAddr(t), FreeAddr(t)}
 	section := func(i int) string {
 		return fmt.Sprintf("[fleet]\nname = \"test\"\nmember = \"m%d\"\npeer_id = %[1]d\nbind = %q\njoin = [%q]\nfleet_join_wait = \"100ms\"\n", i+1, binds[i], binds[0])
 	}
 	l := newLockLab(t, n, Settings{Sections: section(0)})
 	other := &Lab{T: t, Node: n, DB: l.DB, Pooler: StartPooler(t, Settings{Host: n.Addr(), DBName: l.DB, Sections: section(1)})}
+	return l, other
+}
+
+func rootOfAnotherMember(t *testing.T, n *pgcluster.Node) {
+	l, other := newLockFleet(t, n)
 	l.lockRow(other.Transaction())
 	kill := "KILL_CLIENT " + other.Rows("SHOW HOLDERS")[0]["client_id"]
 	l.crowd()

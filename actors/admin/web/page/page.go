@@ -31,7 +31,7 @@ var sources embed.FS
 // templates are parsed when the first page is asked for.
 var templates = sync.OnceValue(func() *template.Template {
 	return template.Must(template.New("").Funcs(template.FuncMap{"picture": inline, "title": prose.Title, "summary": prose.Summary, "since": since, "sentence": sentence,
-		"tone": tone, "heading": prose.Heading, "commands": commands, "withUnit": withUnit,
+		"tone": tone, "whyPrimary": whyPrimary, "heading": prose.Heading, "commands": commands, "withUnit": withUnit,
 		"duration": prose.Duration, "utc": prose.UTC, "lastWord": lastWord, "pause": pause, "queryID": show.QueryID, "percent": percent}).ParseFS(sources, "*.html"))
 })
 
