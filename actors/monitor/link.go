@@ -14,6 +14,7 @@ import (
 
 	"fencepost/internal/auth"
 	"fencepost/internal/guard"
+	"fencepost/internal/pgerr"
 	"fencepost/internal/side"
 	"fencepost/internal/tlsconf"
 	"fencepost/internal/wire"
@@ -82,6 +83,9 @@ func authenticate(life context.Context, cfg *Config, lateness *lateness) (*link,
 	})
 	if auth.IsPasswordRefused(err) { // Unlike f, err says when the next try is.
 		return nil, loginFailure(err, true)
+	}
+	if f != nil && f.code == pgerr.InvalidAuthorization && err != nil {
+		f.err = err // After a fallback to the other TLS mode, the first error says more than the last.
 	}
 	if l == nil && f == nil { // there was nothing to log in with
 		return nil, &failure{kind: Local, err: err}

@@ -200,7 +200,7 @@ const (
 	Rejected
 	// Senseless: the server answered the probe with an error or with a row that makes no sense.
 	Senseless
-	// Garbled: what answers does not speak PostgreSQL's protocol.
+	// Garbled: what answers does not speak PostgreSQL's protocol, or TLS with it has failed (see Cause).
 	Garbled
 	// Local: the fault is here: no file descriptor or port was free, the credential source failed, a bug.
 	Local

@@ -72,6 +72,8 @@ type Row struct {
 	HoldStart HoldStart
 	// LostCommits are the failovers that may have lost commits and that no operator has acknowledged.
 	LostCommits lost.List
+	// SignOfLife says what shows that a primary runs which the monitors cannot query; "" if nothing does.
+	SignOfLife string
 	// Connections to the elected host that are open.
 	Connections int
 	Hosts       []HostRow
@@ -96,14 +98,15 @@ func (r *Row) Host(host role.Host) HostRow {
 // HostRow describes a host of a shard.
 type HostRow struct {
 	election.HostRow
-	Monitor     monitor.Kind // how it is reached
-	MonitorCode string
-	MonitorErr  string
-	Late        bool   // its probe is overdue
-	Reads       bool   // serves reads now
-	ReadsWhy    string // why not
-	BannedUntil time.Time
-	Lag         trail.Lag // as of Last
+	Monitor      monitor.Kind // how it is reached
+	MonitorCode  string
+	MonitorErr   string
+	MonitorCause monitor.Cause
+	Late         bool   // its probe is overdue
+	Reads        bool   // serves reads now
+	ReadsWhy     string // why not
+	BannedUntil  time.Time
+	Lag          trail.Lag // as of Last
 	// ExceedsMaxLag is set if Lag is beyond max_lag_time or max_lag_bytes.
 	ExceedsMaxLag bool
 }

@@ -20,6 +20,8 @@ type explainer struct {
 	monitors *monitors
 	conflict bool // several servers are writable on one timeline
 	fixedID  bool // system_identifier is in the settings
+
+	signOfLife func(now time.Time) string
 }
 
 // InCommand is a shard's name as the console takes it. The list of hosts that names a database's own shard needs quotes, and so
@@ -32,7 +34,7 @@ func InCommand(name string) string {
 }
 
 func (a *decider) explainer() explainer {
-	return explainer{InCommand(a.cfg.Shard.Name), a.election, a.health, &a.monitors, a.conflict, a.mem.settings.Election.SystemID != 0}
+	return explainer{InCommand(a.cfg.Shard.Name), a.election, a.health, &a.monitors, a.conflict, a.mem.settings.Election.SystemID != 0, a.signOfLife}
 }
 
 // needed reports whether the view says what each host last said.
@@ -89,10 +91,9 @@ func (e explainer) hint(rows []election.HostRow) string {
 	case behind && foreign && e.fixedID:
 		return "A writable server belongs to a different cluster. If it is the right server, change system_identifier in the settings and RELOAD."
 	case behind && absentPrimary(v, rows) != "":
-		return fmt.Sprintf("The newer primary %[1]s does not answer Fencepost. Bring it back. Promote one of its standbys only if it is down. "+
-			"Another server is writable, "+
+		return fmt.Sprintf("The newer primary %[1]s does not answer Fencepost. %[3]s Another server is writable, "+
 			"but its timeline is older or it belongs to a different cluster. Only if you have given up %[1]s for good, run FORGET %[2]s on the admin console."+
-			forgetWarning, absentPrimary(v, rows), e.shard)
+			forgetWarning, absentPrimary(v, rows), e.shard, e.wayBack())
 	case behind && isFloorUnlisted:
 		return fmt.Sprintf("Timeline %d was seen at %s, which is not in hosts. Add it and RELOAD. "+
 			"If that server has left the cluster for good, run FORGET %s on the admin console."+forgetWarning, v.Own, floorHost, e.shard)

@@ -51,8 +51,8 @@ func (e explainer) holdHint(held election.Held) string {
 	raisedTheFloor := e.election.Last(held.Candidate).Timeline == e.election.View().Floor.Timeline
 	switch {
 	case held.OldPrimaryAway:
-		return fmt.Sprintf("%[1]s was promoted without recent commits of %[2]s, which does not answer as a primary now. Bring that server back, or "+
-			"promote one of its standbys. To switch to %[1]s and give up those commits, %[3]s.", held.Candidate, old, accept)
+		return fmt.Sprintf("%[1]s was promoted without recent commits of %[2]s, which does not answer as a primary now. %[4]s "+
+			"To switch to %[1]s and give up those commits, %[3]s.", held.Candidate, old, accept, e.wayBack())
 	case held.Objection == role.ContestedAndStale:
 		return fmt.Sprintf("%[1]s was promoted without recent commits, and %[2]s is still writable by direct connections. To keep %[2]s, %[3]s. "+
 			"To switch to %[1]s and give up those commits, %[4]s.", held.Candidate, old, forget, accept)
@@ -65,12 +65,12 @@ func (e explainer) holdHint(held election.Held) string {
 		return fmt.Sprintf("%[1]s was rejected with FORGET, but another member has reported its timeline. To keep %[2]s, %[3]s. "+
 			"To switch to %[1]s and give up what was written since, %[4]s.", held.Candidate, old, forget, accept)
 	case held.Objection == role.Withdrawn:
-		return fmt.Sprintf("%[1]s is writable, but an operator rejected its promotion with FORGET, so it may lack commits of %[2]s. Bring that server back, or "+
-			"promote one of its standbys. To switch to %[1]s and give up those commits, %[3]s. Do the same if it was rebuilt and promoted since.",
-			held.Candidate, old, accept)
+		return fmt.Sprintf("%[1]s is writable, but an operator rejected its promotion with FORGET, so it may lack commits of %[2]s. %[4]s "+
+			"To switch to %[1]s and give up those commits, %[3]s. Do the same if it was rebuilt and promoted since.",
+			held.Candidate, old, accept, e.wayBack())
 	}
-	return fmt.Sprintf("%[1]s is writable, but it is a copy that lacks commits of %[2]s. Bring that server back, or promote one of its standbys. "+
-		"To switch to %[1]s and give up those commits, %[3]s.", held.Candidate, old, accept)
+	return fmt.Sprintf("%[1]s is writable, but it is a copy that lacks commits of %[2]s. %[4]s "+
+		"To switch to %[1]s and give up those commits, %[3]s.", held.Candidate, old, accept, e.wayBack())
 }
 
 // conflictHint says what to do about several writable servers on one timeline. It names the copies where they are known.

@@ -25,6 +25,7 @@ type watched struct {
 	late  bool         // a probe has had no answer for long
 	code  string
 	err   string
+	cause monitor.Cause
 	up    bool // the monitor's connection is counted
 	mode  monitor.Mode
 	// standby: its last answer said that it is in recovery, perhaps to the actor before a restart.
@@ -37,6 +38,21 @@ type watched struct {
 	rests    bool          // it is asked seldom, or has not answered since it was: see rest
 	// refusedBesideLiving is set when the monitor's reconnect was refused while other connections to the host lived, until it is answered again.
 	refusedBesideLiving bool
+}
+
+// noteError takes the monitor's latest error, or nil.
+func (w *watched) noteError(now time.Time, code string, err error) {
+	w.code, w.err, w.cause = code, "", monitor.CauseOf(err, now)
+	if err != nil {
+		w.err = err.Error()
+	}
+}
+
+// noteRepeated takes a further failure. The monitor sends a State only for another kind, but the error can change within one.
+func (m *monitors) noteRepeated(now time.Time, h role.Host, kind monitor.Kind, code string, err error) {
+	if w := m.hosts[h]; w != nil && w.kind == kind {
+		w.noteError(now, code, err)
+	}
 }
 
 // monitorLogin is what a monitor cannot be told while it runs.

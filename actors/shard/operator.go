@@ -7,6 +7,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"fencepost/actors/monitor"
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/health"
 	"fencepost/cluster"
@@ -59,6 +60,7 @@ func (a *decider) describe(now time.Time) Row {
 		row.Doubt, row.DoubtSince = doubt, a.doubtSince
 	}
 	rows := a.election.Hosts(now)
+	row.SignOfLife = a.signOfLife(now)
 	why, _ := a.reads().objections(now, rows)
 	for i, h := range rows {
 		r := HostRow{HostRow: h, ReadsWhy: why[i], Lag: a.mem.trail.Lag(h.Last)}
@@ -66,12 +68,16 @@ func (a *decider) describe(now time.Time) Row {
 		r.ExceedsMaxLag = a.reads().lagObjection(r.Lag) != ""
 		if w := a.monitors.hosts[h.Host]; w != nil {
 			r.Monitor, r.MonitorCode, r.MonitorErr, r.Late = w.kind, w.code, w.err, w.late
+			r.MonitorCause = w.cause
 			if w.banned(now) {
 				r.BannedUntil = w.ban.until
 			}
 		}
 		if err := a.mem.addresses.errs[h.Name]; err != nil && r.MonitorErr == "" {
 			r.MonitorErr = err.Error()
+			if standIn(election.HostConfig{Host: h.Host, Name: h.Name, Role: h.Role}) {
+				r.MonitorCause = monitor.NoAddress
+			}
 		}
 		row.Hosts = append(row.Hosts, r)
 	}

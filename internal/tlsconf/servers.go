@@ -44,6 +44,9 @@ type handshakeError struct{ error }
 
 func (e handshakeError) Unwrap() error { return e.error }
 
+// IsHandshakeError reports whether a server has agreed to TLS, and the handshake has then failed.
+func IsHandshakeError(err error) bool { return errors.As(err, new(handshakeError)) }
+
 // Secured reports whether a connection that Secure returned speaks TLS.
 func Secured(nc net.Conn) bool {
 	_, ok := nc.(*tls.Conn)
@@ -70,7 +73,7 @@ func (k *Keeper) Login(login func(Mode) error) error {
 	err := login(mode)
 	var answer interface{ SQLState() string }
 	// In TLS 1.3 a server refuses a missing certificate by an alert, after the handshake has ended here.
-	handshakeFailed := errors.As(err, new(handshakeError)) || ReasonOf(err) == Alert
+	handshakeFailed := IsHandshakeError(err) || ReasonOf(err) == Alert
 	if handshakeFailed || errors.As(err, &answer) && answer.SQLState() == pgerr.InvalidAuthorization {
 		again := login(other)
 		if again == nil && handshakeFailed && k.FellBack != nil {

@@ -17,7 +17,7 @@ func Hint(r *shard.Row) string {
 		return strings.TrimSpace(r.View.Hint + " " + sourceHint(r))
 	}
 	for _, h := range r.Hosts {
-		if h.Monitor == monitor.Rejected || h.Monitor == monitor.Up && h.MonitorCode != "" {
+		if refusesProbe(&h) || h.Monitor == monitor.Up && h.MonitorCode != "" {
 			return monitorHint(&h)
 		}
 	}
@@ -26,11 +26,16 @@ func Hint(r *shard.Row) string {
 
 // monitorHint is what to do about a host that refuses the login of its monitor.
 func monitorHint(h *shard.HostRow) string {
+	if remedy := remedies[h.MonitorCause]; remedy != "" {
+		return fmt.Sprintf(remedy, h.Host)
+	}
 	refusal := fmt.Sprintf("%s refuses the login for monitoring (%s)", h.Host, cmp.Or(h.MonitorErr, h.MonitorCode))
 	isFaultOfServer := pgerr.IsAboutHBA(h.MonitorCode, h.MonitorErr) || h.MonitorCode == pgerr.TooManyConnections
 	switch {
 	case strings.Contains(h.MonitorErr, pgerr.NotSupportedByFencepost):
 		return refusal + ": give it another method in the server's pg_hba.conf."
+	case isFaultOfServer && (strings.Contains(h.MonitorErr, "no encryption") || strings.Contains(h.MonitorErr, "SSL off")):
+		return refusal + ". If the server requires TLS, set server_tls_sslmode to require or stricter. Otherwise: " + pgerr.LoginAdvice(h.MonitorCode, h.MonitorErr)
 	case isFaultOfServer:
 		return refusal + ". " + pgerr.LoginAdvice(h.MonitorCode, h.MonitorErr)
 	}

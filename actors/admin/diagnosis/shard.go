@@ -9,12 +9,9 @@ import (
 
 	"fencepost/actors/admin/prose"
 	"fencepost/actors/admin/survey"
-	"fencepost/actors/monitor"
 	"fencepost/actors/shard"
-	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/health"
 	"fencepost/cluster/readiness"
-	"fencepost/internal/role"
 )
 
 // A standby is far behind from either of these lags on. The time is that of the alert FencepostStandbyLags.
@@ -131,77 +128,9 @@ func (d shardDiagnosis) lostRoute() {
 	} else {
 		f.fact("It stays ready, because no member with that primary serves everything that this one does.")
 	}
+	d.blameProbe(f, ", because ")
 	f.step("Promote nothing. Compare SHOW REPLICATION here and at %s, and check the network from this machine to the primary.", writer)
 	f.step("If the repair takes long, stop this member, so that its connected clients move too.")
-}
-
-// noPrimary advises a promotion only if no server that may be the primary answers.
-func (d shardDiagnosis) noPrimary() {
-	if d.View.Reader != "" {
-		d.readOnlyPrimary(d.View.Reader)
-		return
-	}
-	f := d.add(Outage, "has no primary")
-	f.fact("This process has had no server to write to for %s. Reason: %s.", prose.Duration(d.now.Sub(d.View.Since)), withoutJargon(d.View.Why))
-	running := d.runningCandidate()
-	switch {
-	case d.isCutOff, d.detour() != nil:
-		f.step("Promote nothing until you have checked from another machine: the primary may be working for the other members.")
-		if hint := Hint(d.Row); hint != "" {
-			f.step("%s", hint)
-		}
-	case running != nil:
-		d.adviseOnRunningCandidate(f, running)
-		return
-	case Hint(d.Row) != "":
-		f.step("%s", Hint(d.Row))
-	case len(d.Sources) > 0:
-		f.step("Check the cluster manager and SHOW SOURCES. Promote only through the manager.")
-	default:
-		f.step("Check from another machine that the primary is down, and that no other server was promoted. Then start it again if you can: that loses no commits.")
-		f.step("Otherwise make sure that it stays stopped, keep its data, and promote a standby. Commits that the standby has not received will be missing. " +
-			"Fencepost follows the promotion by itself.")
-	}
-	d.nameBestStandby(f)
-}
-
-// runningCandidate returns a host that answers and may be the primary, or nil. One that refuses logins may have been promoted unseen.
-func (d shardDiagnosis) runningCandidate() *shard.HostRow {
-	for i := range d.Hosts {
-		h := &d.Hosts[i]
-		if h.Role == election.Replica || h.Foreign {
-			continue
-		}
-		wasPrimary := h.Last.Verdict.OutOfRecovery() && h.Last.Timeline >= d.Floor.Timeline
-		stillAnswers := !IsSilent(h) && !h.Late || h.Monitor == monitor.Starting
-		if h.Monitor == monitor.Rejected || wasPrimary && stillAnswers {
-			return h
-		}
-	}
-	return nil
-}
-
-func (d shardDiagnosis) adviseOnRunningCandidate(f *Finding, h *shard.HostRow) {
-	if h.Monitor == monitor.Rejected || h.Monitor == monitor.Starting {
-		f.Headline += fmt.Sprintf(", and %s refuses Fencepost's login: %s", h.Host, serverWords(h))
-	}
-	if hint := Hint(d.Row); hint != "" {
-		f.step("%s", hint)
-	}
-	f.step("Promote nothing until you have checked %s and read its log. It is running, and may be the primary.", h.Host)
-	if len(d.Sources) > 0 {
-		f.step("Check the cluster manager and SHOW SOURCES.")
-	}
-}
-
-// serverWords is the error of a host's monitor, without what the driver has put around the server's message.
-func serverWords(h *shard.HostRow) string {
-	words := h.MonitorErr
-	if _, message, found := strings.Cut(words, "FATAL: "); found {
-		words = message
-	}
-	words, _, _ = strings.Cut(words, " (SQLSTATE ")
-	return prose.Printable(words)
 }
 
 func (d shardDiagnosis) readOnlyPrimary(host string) {
@@ -256,16 +185,15 @@ func (d shardDiagnosis) doubt() {
 	}
 	f := d.add(ClientsWait, "is not sure that its primary works")
 	f.fact("Each write waits for a check of %s. Reason: %s.", d.View.Elected, cmp.Or(d.Doubt, d.StateReason))
-	if h := d.Host(role.Host(d.View.Elected)); h.Monitor == monitor.Rejected {
-		f.Headline += ", because it refuses Fencepost's login: " + serverWords(&h)
-		f.step("%s", Hint(d.Row))
+	if d.blameProbe(f, ", because ") {
 		return
 	}
+	d.quoteProbes(f)
 	f.step("If this lasts, check the load of %s and the network to it.", d.View.Elected)
 	if len(d.Hosts) > 1 {
 		f.step("Do not promote a standby while the primary may still be running.")
 	}
-	if d.State != health.Healthy {
+	if d.State != health.Healthy && d.SignOfLife == "" {
 		d.nameBestStandby(f)
 	}
 }
@@ -278,7 +206,13 @@ func (d shardDiagnosis) remainingHints() {
 	hint := d.hint()
 	isTold := slices.ContainsFunc(*d.found, func(f *Finding) bool { return f.Shard == d.Name && slices.Contains(f.Steps, hint) })
 	if hint != "" && !isTold {
-		d.add(Degraded, "needs an operator").step("%s", hint)
+		f := d.add(Degraded, "needs an operator")
+		f.step("%s", hint)
+		for i := range d.Hosts {
+			if trouble, step := probeTrouble(&d.Hosts[i]); step == hint {
+				f.Headline += ", because " + trouble
+			}
+		}
 	}
 }
 

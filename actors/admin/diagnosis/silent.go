@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"fencepost/actors/monitor"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/lost"
@@ -21,7 +20,7 @@ func IsSilent(h *shard.HostRow) bool {
 
 func (d shardDiagnosis) silentHost(h *shard.HostRow) {
 	hasLostCommits := slices.ContainsFunc(d.LostCommits, func(l lost.Failover) bool { return l.From == h.Host })
-	if !serves(d.Row) || !IsSilent(h) || h.Monitor == monitor.Rejected || hasLostCommits {
+	if !serves(d.Row) || !IsSilent(h) || refusesProbe(h) || hasLostCommits {
 		return
 	}
 	f := d.add(Degraded, fmt.Sprintf("has a host that does not answer: %s", h.Host))

@@ -1,0 +1,103 @@
+package diagnosis
+
+import (
+	"slices"
+
+	"fencepost/actors/admin/prose"
+	"fencepost/actors/monitor"
+	"fencepost/actors/shard"
+	"fencepost/actors/shard/election"
+	"fencepost/internal/role"
+)
+
+// noPrimary advises a promotion only if nothing shows that the primary runs.
+func (d shardDiagnosis) noPrimary() {
+	if d.View.Reader != "" {
+		d.readOnlyPrimary(d.View.Reader)
+		return
+	}
+	f := d.add(Outage, "has no primary")
+	duration := prose.Duration(d.now.Sub(d.View.Since))
+	if d.View.Why == "started" {
+		f.fact("This process has found no server to write to since it began to look, %s ago.", duration)
+	} else {
+		f.fact("This process has had no server to write to for %s. Reason: %s.", duration, withoutJargon(d.View.Why))
+	}
+	if d.View.Hint != "" && !d.isCutOff && d.detour() == nil {
+		f.step("%s", Hint(d.Row))
+	}
+	hasCause := d.blameProbe(f, ", and ")
+	d.quoteProbes(f)
+	switch running := d.runningCandidate(); {
+	case d.isCutOff, d.detour() != nil:
+		f.step("Promote nothing until you have checked from another machine: the primary may be working for the other members.")
+	case running != nil:
+		f.step("Promote nothing until you have checked %s and read its log. It is running, and may be the primary.", running.Host)
+	case d.SignOfLife != "":
+		f.fact("The primary seems to be running: %s.", d.SignOfLife)
+		f.step("Promote nothing. Check the network from this machine to the primary, and that the shard's hosts setting lists it.")
+	case hasCause:
+		f.step("Promote nothing: this error does not show that the primary is down.")
+	default:
+		d.adviseOnDeadPrimary(f)
+		return
+	}
+	if hint := Hint(d.Row); hint != "" && !slices.Contains(f.Steps, hint) {
+		f.step("%s", hint)
+	}
+	if len(d.Sources) > 0 {
+		f.step("Check the cluster manager and SHOW SOURCES.")
+	}
+}
+
+func (d shardDiagnosis) adviseOnDeadPrimary(f *Finding) {
+	switch {
+	case d.View.Hint != "": // It is the first step already.
+	case Hint(d.Row) != "":
+		f.step("%s", Hint(d.Row))
+	case len(d.Sources) > 0:
+		f.step("Check the cluster manager and SHOW SOURCES. Promote only through the manager.")
+	default:
+		f.step("Check from another machine that the primary is down, and that no other server was promoted. Then start it again if you can: that loses no commits.")
+		if slices.ContainsFunc(d.Hosts, func(h shard.HostRow) bool { return h.Last.Verdict == role.InRecovery && !h.Foreign }) {
+			f.step("Otherwise make sure that it stays stopped, keep its data, and promote a standby. Commits that the standby has not received will be missing. " +
+				"Fencepost follows the promotion by itself.")
+		}
+	}
+	d.nameBestStandby(f)
+}
+
+// candidates returns the hosts that may be the primary, the likeliest first.
+func (d shardDiagnosis) candidates() []*shard.HostRow {
+	var former, unseen, standbys []*shard.HostRow
+	for i := range d.Hosts {
+		switch h := &d.Hosts[i]; {
+		case h.Role == election.Replica, h.Foreign, d.View.Elected != "" && !h.Elected:
+		case d.wasPrimary(h):
+			former = append(former, h)
+		case h.Last.Asked.IsZero():
+			unseen = append(unseen, h)
+		case refusesProbe(h): // It may have been promoted unseen.
+			standbys = append(standbys, h)
+		}
+	}
+	if len(former) > 0 { // Then a host that never ran is not the cause.
+		unseen = slices.DeleteFunc(unseen, func(h *shard.HostRow) bool { return !refusesProbe(h) })
+	}
+	return slices.Concat(former, unseen, standbys)
+}
+
+func (d shardDiagnosis) wasPrimary(h *shard.HostRow) bool {
+	return h.Last.Verdict.OutOfRecovery() && h.Last.Timeline >= d.Floor.Timeline
+}
+
+// runningCandidate returns a host that answers and may be the primary, or nil.
+func (d shardDiagnosis) runningCandidate() *shard.HostRow {
+	for _, h := range d.candidates() {
+		stillAnswers := d.wasPrimary(h) && !IsSilent(h) && !h.Late
+		if stillAnswers || refusesProbe(h) || h.Monitor == monitor.Starting {
+			return h
+		}
+	}
+	return nil
+}
