@@ -89,20 +89,25 @@ func watchCertificates(s *Fencepost) {
 			return
 		case <-look.C:
 		}
-		refreshTLS(s, &s.clientTLS, "client_tls_", "clients")
-		for name, k := range s.serverTLS.all() {
-			refreshTLS(s, k, "server_tls_", "servers of "+name)
-			for host, own := range k.Hosts() {
-				refreshTLS(s, own, "server_tls_", host.Name+" of "+name)
-			}
-		}
-		for id, k := range s.serverTLS.ofPeers() {
-			refreshTLS(s, k, "server_tls_", "peer "+strconv.Itoa(id))
-		}
+		s.eachKeeper(s.refreshTLS)
 	}
 }
 
-func refreshTLS(s *Fencepost, k *tlsconf.Keeper, prefix, with string) {
+// eachKeeper visits every holder of TLS files, with the prefix of its settings and the name of its peers.
+func (s *Fencepost) eachKeeper(visit func(k *tlsconf.Keeper, prefix, with string)) {
+	visit(&s.clientTLS, "client_tls_", "clients")
+	for name, k := range s.serverTLS.all() {
+		visit(k, "server_tls_", "servers of "+name)
+		for host, own := range k.Hosts() {
+			visit(own, "server_tls_", host.Name+" of "+name)
+		}
+	}
+	for id, k := range s.serverTLS.ofPeers() {
+		visit(k, "server_tls_", "peer "+strconv.Itoa(id))
+	}
+}
+
+func (s *Fencepost) refreshTLS(k *tlsconf.Keeper, prefix, with string) {
 	switch changed, err := k.Refresh(); {
 	case err != nil:
 		s.log.Error().Str("with", with).Str("cause", prefix+err.Error()).Msg("a changed TLS file cannot be used, what it held before stays in force")

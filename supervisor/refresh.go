@@ -37,11 +37,20 @@ func (s *Fencepost) refresh() {
 		}
 		if now := s.config.Load().Changed(); now != seen {
 			seen = now
-		} else if now != "" && now != tried {
+		} else if now == "" { // The files are those in force, perhaps because an old one was put back.
+			tried = ""
+			s.refused.noteWatch(nil)
+		} else if now != tried {
 			tried = now
-			_ = s.apply("files of the settings were read again", func() (*config.Config, error) { return s.config.Load().Again() }) // logged
+			_ = s.apply("files of the settings were read again", s.readWatchedFiles) // logged
 		}
 	}
+}
+
+func (s *Fencepost) readWatchedFiles() (*config.Config, error) {
+	loaded, err := s.config.Load().Again()
+	s.refused.noteWatch(err)
+	return loaded, err
 }
 
 // crowds notices that many clients have come or gone, and that it is over. Queries allocate nothing, so the collector would leave

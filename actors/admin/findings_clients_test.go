@@ -7,6 +7,7 @@ import (
 	"fencepost/actors/frontend"
 	"fencepost/actors/lane"
 	"fencepost/actors/shard/story"
+	"fencepost/internal/config"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/senterrors"
 )
@@ -18,6 +19,8 @@ const (
 )
 
 var aliceInApp = senterrors.Recipient{User: "alice", Database: "app", Shard: "main", ServerUser: "app_owner"}
+
+func (p *process) RefusedFiles() []config.Refusal { return nil }
 
 func (p *process) SentErrors() senterrors.Recent { return p.sentErrors.Recent() }
 

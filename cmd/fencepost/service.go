@@ -60,12 +60,12 @@ func reloadCommand() *cobra.Command {
 				fmt.Fprintf(c.ErrOrStderr(), "%v\nFencepost cannot start with these settings. Its log says whether the running process has applied them.\n", err)
 				return syscall.Kill(pid, syscall.SIGHUP)
 			}
-			if err != nil {
-				return err
-			}
 			running, err1 := os.Stat(fmt.Sprintf("/proc/%d/exe", pid))
 			installed, err2 := os.Stat("/proc/self/exe")
-			switch err := errors.Join(err1, err2); {
+			if err != nil && os.SameFile(running, installed) { // The process refuses the file too, and then shows that on its status page.
+				return errors.Join(err, syscall.Kill(pid, syscall.SIGHUP))
+			}
+			switch err := errors.Join(err, err1, err2); {
 			case err != nil:
 				return err
 			case os.SameFile(running, installed):

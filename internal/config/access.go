@@ -21,7 +21,8 @@ import (
 // Again reads anew what the settings refer to (secrets in files, auth_file, rules and maps); the settings themselves stay as they
 // were loaded, whatever their file says by now.
 func (c *Config) Again() (*Config, error) {
-	next, err := c.successor(c.origin.parse(c.Path, []byte(c.source.Reveal()), osSecrets{dir: filepath.Dir(c.Path)}))
+	next, startErr := c.origin.parse(c.Path, []byte(c.source.Reveal()), osSecrets{dir: filepath.Dir(c.Path)})
+	next, err := c.successor(next, startErr)
 	if err != nil {
 		return nil, err
 	}
@@ -29,7 +30,7 @@ func (c *Config) Again() (*Config, error) {
 	for _, empty := range next.emptyFiles {
 		wasEmpty := slices.ContainsFunc(c.emptyFiles, func(p Problem) bool { return p.String() == empty.String() })
 		if !wasEmpty {
-			return nil, &Problems{Path: c.Path, List: []Problem{empty}}
+			return nil, &Problems{Path: c.Path, List: []Problem{empty}, mayStart: startErr == nil}
 		}
 	}
 	return next, nil

@@ -40,7 +40,8 @@ type Problems struct {
 	// LacksVariable says that the file names an environment variable that is not set.
 	LacksVariable bool
 
-	reduced *Config // the settings, if removals can cause all the problems
+	mayStart bool    // These problems were found only by a comparison with the running settings.
+	reduced  *Config // the settings, if removals can cause all the problems
 }
 
 // Error returns one line per problem: path:line: key = value: rule.

@@ -14,7 +14,7 @@ const noSuchFile = "there is no such file"
 // lock users out.
 func (c *Config) keepUsers(next *Config) (*Config, error) {
 	if next.awaited != "" && c.Fencepost.AuthFile != "" && c.awaited == "" {
-		return nil, &Problems{Path: c.Path, List: []Problem{newProblem(next.awaited, next.Fencepost.AuthFile, []string{"fencepost", "auth_file"})}}
+		return nil, &Problems{Path: c.Path, mayStart: true, List: []Problem{newProblem(next.awaited, next.Fencepost.AuthFile, []string{"fencepost", "auth_file"})}}
 	}
 	return next, nil
 }

@@ -21,16 +21,17 @@ type quietProcess struct {
 	log senterrors.Log
 }
 
-func (p *quietProcess) SentErrors() senterrors.Recent { return p.log.Recent() }
-func (*quietProcess) Config() *config.Config          { return &config.Config{} }
-func (*quietProcess) ListenAddresses() []string       { return nil }
-func (*quietProcess) Shards() []ask.ShardRef          { return nil }
-func (*quietProcess) Lanes() []*actor.PID             { return nil }
-func (*quietProcess) Sessions() []*actor.PID          { return nil }
-func (*quietProcess) Fleet() *actor.PID               { return nil }
-func (*quietProcess) System() *actor.ActorSystem      { return nil }
-func (*quietProcess) Draining() bool                  { return false }
-func (*quietProcess) Readiness() readiness.Verdict    { return readiness.Verdict{} }
+func (p *quietProcess) RefusedFiles() []config.Refusal { return nil }
+func (p *quietProcess) SentErrors() senterrors.Recent  { return p.log.Recent() }
+func (*quietProcess) Config() *config.Config           { return &config.Config{} }
+func (*quietProcess) ListenAddresses() []string        { return nil }
+func (*quietProcess) Shards() []ask.ShardRef           { return nil }
+func (*quietProcess) Lanes() []*actor.PID              { return nil }
+func (*quietProcess) Sessions() []*actor.PID           { return nil }
+func (*quietProcess) Fleet() *actor.PID                { return nil }
+func (*quietProcess) System() *actor.ActorSystem       { return nil }
+func (*quietProcess) Draining() bool                   { return false }
+func (*quietProcess) Readiness() readiness.Verdict     { return readiness.Verdict{} }
 
 // A stream of any of our errors becomes the headline, before and after the login, and also with PgBouncer's codes.
 // TestTableIsComplete keeps a new error from being left out here, and the rule "noted errors" in test/arch from being sent unnoted.

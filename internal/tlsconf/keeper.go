@@ -3,6 +3,7 @@ package tlsconf
 import (
 	"cmp"
 	"crypto/tls"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,6 +24,7 @@ type Keeper struct {
 	times    int   // that these were seen
 	present  atomic.Pointer[tls.Config]
 	expires  atomic.Pointer[time.Time]
+	refusal  atomic.Pointer[Refusal]
 	counts   counters
 	stamp    atomic.Uint64
 	hosts    atomic.Pointer[map[Host]*Keeper] // see ApplyHosts; nil: all hosts have these settings
@@ -47,6 +49,7 @@ func (k *Keeper) Apply(s Settings) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if s == k.settings && files == k.files {
+		k.forgetRefusal()
 		return nil
 	}
 	return k.apply(s, files)
@@ -62,7 +65,7 @@ func (k *Keeper) Refresh() (changed bool, err error) {
 	case err != nil:
 		files = Files{Key: err.Error()} // stands for what cannot be read
 	case files == k.files:
-		k.refused, k.times = Files{}, 0
+		k.forgetRefusal()
 		return false, nil
 	default:
 		if err = k.apply(k.settings, files); err == nil {
@@ -73,6 +76,7 @@ func (k *Keeper) Refresh() (changed bool, err error) {
 		k.refused, k.times = files, 0
 	}
 	if k.times++; k.times == 2 {
+		k.refusal.Store(&Refusal{At: time.Now(), Path: k.settings.pathOf(err), Err: err})
 		return false, err
 	}
 	return false, nil
@@ -83,9 +87,33 @@ func (k *Keeper) apply(s Settings, files Files) error {
 	if err != nil {
 		return err
 	}
-	k.settings, k.files, k.refused = s, files, Files{}
+	k.settings, k.files = s, files
+	k.forgetRefusal()
 	k.present.Store(made)
 	k.expires.Store(new(files.expires()))
 	cmp.Or(k.shard, k).stamp.Add(1)
 	return nil
+}
+
+// Refusal is an error of Refresh. Path is the file that it is about, or "".
+type Refusal struct {
+	At   time.Time
+	Path string
+	Err  error
+}
+
+// Refusal returns why the files on the disk are not in use, or nil. It does not block.
+func (k *Keeper) Refusal() *Refusal { return k.refusal.Load() }
+
+func (k *Keeper) forgetRefusal() {
+	k.refused, k.times = Files{}, 0
+	k.refusal.Store(nil)
+}
+
+func (s Settings) pathOf(err error) string {
+	fault, ok := errors.AsType[*Fault](err)
+	if !ok {
+		return ""
+	}
+	return map[string]string{"cert_file": s.CertFile, "key_file": s.KeyFile, "ca_file": s.CAFile, "crl_file": s.CRLFile}[fault.Key]
 }

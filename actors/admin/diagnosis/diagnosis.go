@@ -29,6 +29,8 @@ type Shard struct {
 func Diagnose(s *survey.Survey) *Diagnosis {
 	var found findings
 	found.checkProcess(s)
+	found.checkRefusedFiles(s)
+	found.checkNeedRestart(s)
 	found.checkFleet(s.Fleet, s.At)
 	full := crowds(s)
 	var shards []Shard

@@ -49,6 +49,8 @@ type Process interface {
 	Failovers() shared.Failovers
 	// SentErrors are the errors that clients have got lately; a copy.
 	SentErrors() senterrors.Recent
+	// RefusedFiles says why changed files are not in force. A refused reload is first.
+	RefusedFiles() []config.Refusal
 	// Names are the host names that dns_max_ttl watches; not to be changed.
 	Names() map[string]Name
 	// Version of Fencepost.

@@ -26,6 +26,10 @@ type Survey struct {
 	// LoopsError is set if an event loop has not answered. The pools are then incomplete, and the shards' queues unknown.
 	LoopsError string
 
+	// RefusedFiles says why changed files are not in force. NeedRestart has the changed keys that only a new process applies.
+	RefusedFiles []config.Refusal
+	NeedRestart  []string
+
 	// Fleet is nil without a fleet, and with a FleetError.
 	Fleet      *cluster.Description
 	FleetError string
@@ -74,6 +78,8 @@ func Take(ctx context.Context, ops Process) *Survey {
 	}
 	s.IsDraining = ops.Draining()
 	s.Readiness = ops.Readiness()
+	s.RefusedFiles = ops.RefusedFiles()
+	s.NeedRestart = settings.NeedRestart
 	s.Errors = ops.SentErrors()
 	return s
 }

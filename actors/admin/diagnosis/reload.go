@@ -1,0 +1,57 @@
+package diagnosis
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"fencepost/actors/admin/prose"
+	"fencepost/actors/admin/survey"
+)
+
+// maxMistakes bounds those that a finding lists.
+const maxMistakes = 5
+
+// checkRefusedFiles adds one finding for all files that this process has refused, since a reload and a watch can meet the same mistake.
+func (all *findings) checkRefusedFiles(s *survey.Survey) {
+	if len(s.RefusedFiles) == 0 {
+		return
+	}
+	var mistakes []string
+	stopsStart := false
+	for _, r := range s.RefusedFiles {
+		stopsStart = stopsStart || r.StopsStart
+		for _, mistake := range r.Mistakes {
+			if len(mistakes) < maxMistakes && !slices.Contains(mistakes, mistake) {
+				mistakes = append(mistakes, mistake)
+			}
+		}
+	}
+	first := s.RefusedFiles[0]
+	f := all.add(Degraded, AboutPools, "", "A reload was refused")
+	f.Headline += ": " + mistakes[0]
+	f.fact("That was %s ago. What the files had before is still in force.", prose.Duration(max(s.At.Sub(first.At), time.Millisecond)))
+	for _, mistake := range mistakes[1:] {
+		f.fact("Also: %s", mistake)
+	}
+	if first.IsWatched {
+		f.step("Correct the file. Fencepost reads it again by itself.")
+	} else {
+		f.step("Correct the file, and test it with fencepost check. Then run RELOAD; on this process's admin console.")
+	}
+	if stopsStart {
+		f.step("Until then, do not restart Fencepost: a restart would fail because of the same mistake.")
+	}
+}
+
+func (all *findings) checkNeedRestart(s *survey.Survey) {
+	if len(s.NeedRestart) == 0 {
+		return
+	}
+	f := all.add(Degraded, AboutPools, "", "Changed settings need a restart: "+strings.Join(s.NeedRestart, ", "))
+	f.fact("The last successful reload has applied all other settings. These keep their old values.")
+	if len(s.RefusedFiles) > 0 {
+		f.step("First correct the file whose reload was refused.")
+	}
+	f.step("Restart Fencepost when it suits you. Or undo the change in the file, and run RELOAD; on this process's admin console.")
+}
