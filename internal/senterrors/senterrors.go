@@ -51,13 +51,17 @@ type Recent struct {
 	Failures []Entry
 	// Routine errors also occur in a healthy system, for example after a mistyped password.
 	Routine []Entry
+	// Totals also count the errors that have no entry. IsPartial is set if there were too many classes to count all.
+	Totals    []Total
+	IsPartial bool
 }
 
 // Log collects the errors of all event loops. The zero value is empty. It is safe for any goroutine.
 type Log struct {
-	mu sync.Mutex // guards both rings; nothing blocks while it is held
+	mu sync.Mutex // guards all fields; nothing blocks while it is held
 	// The rings are separate so that a port scanner cannot displace the errors of an outage.
 	failures, routine ring
+	totals            totals
 }
 
 // Add notes that a client is sent e. A nil Log drops it.
@@ -66,7 +70,22 @@ func (l *Log) Add(to Recipient, e *pgerr.Error) {
 		return
 	}
 	isFailure := e.IsFailure(to.Shard != "")
-	l.add(newEntry(to, e, isFailure), isFailure)
+	entry := newEntry(to, e, isFailure)
+	l.count(to, entry.Kind)
+	l.add(entry, isFailure)
+}
+
+// CountFailed counts a server's error for a statement. Every one counts, because only later ones show that a statement keeps failing.
+func (l *Log) CountFailed(to Recipient, code string) {
+	if l != nil && pgerr.ValidCode(code) {
+		l.count(to, code)
+	}
+}
+
+func (l *Log) count(to Recipient, kind string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.totals.add(to, kind, time.Now())
 }
 
 // AddBroken notes a server's error for a statement that keeps failing. It is a routine error, because it may be the application's fault.
@@ -78,6 +97,7 @@ func (l *Log) AddBroken(to Recipient, shape, code, message string) {
 	e := pgerr.FromServer(pgerr.SeverityError, code, "a statement keeps failing", "",
 		"The error comes from PostgreSQL, whose log has all of it. SHOW QUERIES counts the errors of each statement.")
 	entry := newEntry(to, e, false)
+	entry.Kind = code // CountFailed has counted it.
 	entry.FullText = short(withoutValues(message, to)) + " (in: " + short(shape) + ")"
 	l.add(entry, false)
 }
@@ -98,7 +118,8 @@ func (l *Log) Recent() Recent {
 	since := time.Now().Add(-Window)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return Recent{Failures: l.failures.after(since), Routine: l.routine.after(since)}
+	return Recent{Failures: l.failures.after(since), Routine: l.routine.after(since),
+		Totals: l.totals.recent(time.Now()), IsPartial: l.totals.dropped.After(since)}
 }
 
 func newEntry(to Recipient, sent *pgerr.Error, isFailure bool) Entry {

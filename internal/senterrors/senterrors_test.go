@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"fencepost/internal/pgerr"
 )
@@ -43,4 +45,25 @@ func TestMessageHasNoValuesOfTheClient(t *testing.T) {
 	if got := fmt.Sprint(newEntry(Recipient{}, pgerr.MalformedOptions("password=sesame"), false)); strings.Contains(got, "sesame") {
 		t.Errorf("a part of the connection string is kept: %s", got)
 	}
+}
+
+func TestTotalsAreThoseOfTheLastMinute(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log Log
+		for _, step := range []struct{ sent, want int }{{3 * Capacity, 3 * Capacity}, {7, 3*Capacity + 7}, {1, 8}, {0, 1}} {
+			for i := range step.sent {
+				log.Add(Recipient{Database: fmt.Sprint(i)}, pgerr.TooManyClients())
+			}
+			if got := log.Recent(); len(got.Totals) != 1 || got.Totals[0].Count != step.want || got.IsPartial {
+				t.Errorf("got %v, want %d", got.Totals, step.want)
+			}
+			time.Sleep(40 * time.Second)
+		}
+		for i := range Capacity + 1 {
+			log.CountFailed(Recipient{Shard: "main", Database: fmt.Sprint(i)}, pgerr.SyntaxError)
+		}
+		if got := log.Recent(); len(got.Totals) != Capacity || !got.IsPartial {
+			t.Errorf("%d classes, partial %t", len(got.Totals), got.IsPartial)
+		}
+	})
 }

@@ -33,7 +33,8 @@ type errorSeries struct {
 	current int
 	// cause is the finding that says why these clients waited in vain, if there is one.
 	cause *Finding
-	// isPartial is set if the log has had to drop errors.
+	// total also counts the errors that have no entry. isPartial is set if there may have been more.
+	total     int
 	isPartial bool
 	// endedWithElection is set if the shard has got its primary after the last of them.
 	endedWithElection bool
@@ -47,7 +48,7 @@ func (all *findings) checkErrors(recent senterrors.Recent, shards []survey.Shard
 			elected[s.Name] = s.Row.View.Since
 		}
 	}
-	failures := groupErrors(recent.Failures, all.findCause, elected, now)
+	failures := groupErrors(recent.Failures, &recent, all.findCause, elected, now)
 	for _, s := range failures[:min(len(failures), maxErrorKinds)] {
 		switch {
 		case s.cause != nil:
@@ -59,8 +60,8 @@ func (all *findings) checkErrors(recent senterrors.Recent, shards []survey.Shard
 			all.addErrors(Past, s, now)
 		}
 	}
-	routine := slices.DeleteFunc(groupErrors(recent.Routine, all.findFailover, elected, now), func(s *errorSeries) bool {
-		return s.cause != nil || s.current == 0 || len(s.entries) < leastRoutineErrors
+	routine := slices.DeleteFunc(groupErrors(recent.Routine, &recent, all.findFailover, elected, now), func(s *errorSeries) bool {
+		return s.cause != nil || s.current == 0 || s.total < leastRoutineErrors
 	})
 	for _, s := range routine[:min(len(routine), maxErrorKinds)] {
 		all.addErrors(RepeatedErrors, s, now)
@@ -83,7 +84,7 @@ func (all *findings) findCause(e *senterrors.Entry) *Finding {
 }
 
 // groupErrors returns the commonest series first. elected has the time since which each shard has had its primary.
-func groupErrors(entries []senterrors.Entry, findCause func(*senterrors.Entry) *Finding, elected map[string]time.Time, now time.Time) []*errorSeries {
+func groupErrors(entries []senterrors.Entry, recent *senterrors.Recent, findCause func(*senterrors.Entry) *Finding, elected map[string]time.Time, now time.Time) []*errorSeries {
 	type likeness struct {
 		shard, kind string
 		cause       *Finding
@@ -95,7 +96,7 @@ func groupErrors(entries []senterrors.Entry, findCause func(*senterrors.Entry) *
 		key := likeness{e.Shard, e.Kind, findCause(e)}
 		s := byLikeness[key]
 		if s == nil {
-			s = &errorSeries{cause: key.cause, isPartial: len(entries) == senterrors.Capacity}
+			s = &errorSeries{cause: key.cause, isPartial: recent.IsPartial}
 			byLikeness[key] = s
 			all = append(all, s)
 		}
@@ -105,8 +106,23 @@ func groupErrors(entries []senterrors.Entry, findCause func(*senterrors.Entry) *
 			s.current++
 		}
 	}
-	slices.SortStableFunc(all, func(a, b *errorSeries) int { return cmp.Or(b.current-a.current, len(b.entries)-len(a.entries)) })
+	for _, s := range all {
+		s.count(recent.Totals, findCause)
+	}
+	slices.SortStableFunc(all, func(a, b *errorSeries) int { return cmp.Or(b.current-a.current, b.total-a.total) })
 	return all
+}
+
+// count adds up the totals of all pools whose errors belong to the series.
+func (s *errorSeries) count(totals []senterrors.Total, findCause func(*senterrors.Entry) *Finding) {
+	like := s.entries[0]
+	for _, t := range totals {
+		like.Database, like.ServerUser = t.Database, t.ServerUser
+		if t.Shard == like.Shard && t.Kind == like.Kind && findCause(&like) == s.cause {
+			s.total += t.Count
+		}
+	}
+	s.total = max(s.total, len(s.entries)) // The totals lack a fraction of the oldest second.
 }
 
 func (all *findings) addErrors(urgency Urgency, s *errorSeries, now time.Time) {
@@ -164,7 +180,7 @@ func (s *errorSeries) recipients() string {
 
 func (s *errorSeries) howOften(now time.Time) string {
 	last := &s.entries[len(s.entries)-1]
-	times := prose.Count(len(s.entries), "time")
+	times := prose.Count(s.total, "time")
 	if s.isPartial {
 		times = "at least " + times
 	}

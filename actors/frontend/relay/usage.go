@@ -57,6 +57,11 @@ func (l *Lease) CountAnswer(answers conversation.Answers, seen *backend.Seen) {
 	if seen.SyntaxError {
 		l.Usage.HideText()
 	}
+	for i := range answers {
+		if a := &answers[i]; a.Type == wire.MsgErrorResponse && !a.Continues {
+			l.Deps.Errors.CountFailed(l.Recipient(), string(a.ErrorFields().Code))
+		}
+	}
 	if broken := l.Usage.TakeBroken(); broken != nil {
 		l.Deps.Errors.AddBroken(l.Recipient(), broken.Shape, broken.Code, broken.Message)
 	}

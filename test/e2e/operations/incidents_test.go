@@ -110,7 +110,7 @@ func brokenStatement(t *testing.T, g *Group) {
 		c.Says(t, "E[22P02] Z[I]", Query(fails))
 	}
 	firstFinding(t, g, `Clients of database "transaction" (user "`+AnyUser+`") get an error: a statement keeps failing`,
-		"22P02", `invalid input syntax for type integer: "..." (in: select ?::int)`)
+		"22P02 39 times", `invalid input syntax for type integer: "..." (in: select ?::int)`)
 }
 
 // Each client leaves after a wait that is too short to be reported by itself, and nobody waits in between.
