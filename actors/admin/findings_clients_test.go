@@ -59,7 +59,7 @@ func TestRoutineErrorsMustRepeatAndRankBelowFailures(t *testing.T) {
 			p.sendErrors(2*senterrors.Capacity, senterrors.Recipient{}, pgerr.UnsupportedStartupParameter("<evil>\n\x1b[2J"))
 		}
 		scan()
-		has(t, p.leadsWith(t, "New connections get an error: unsupported startup parameter"), "at least 1000 times", "<evil>  [2J")
+		has(t, p.leadsWith(t, "New connections get an error: unsupported startup parameter"), "0A000 2000 times", "<evil>  [2J")
 		has(t, fetch(p, "/", "text/html"), "!<evil>")
 		time.Sleep(errorLasts)
 		p.isGreen(t)

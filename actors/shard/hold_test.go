@@ -235,7 +235,7 @@ func TestHintBeginsWithTheAbsentPrimary(t *testing.T) {
 		p.run(2*time.Second, func() { p.probed(primary(hostA, 2), primary(hostB, 1)) })
 		p.crashed(hostA)
 		p.run(time.Second, func() { p.probed(primary(hostB, 1)) })
-		if hint := p.shard.View().Hint; !strings.HasPrefix(hint, "The newer primary "+hostA+" does not answer Fencepost. Bring it back") {
+		if hint := p.shard.View().Hint; !strings.HasPrefix(hint, "The newer primary "+hostA+" does not answer Fencepost. Bring that server back") {
 			t.Errorf("the hint is %q", hint)
 		}
 	})

@@ -3,12 +3,13 @@ package pgerr_test
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/actors/admin"
 	"fencepost/actors/admin/ask"
+	"fencepost/actors/admin/diagnosis"
+	"fencepost/actors/admin/survey"
 	"fencepost/cluster/readiness"
 	"fencepost/internal/config"
 	"fencepost/internal/pgerr"
@@ -44,7 +45,7 @@ func TestEveryErrorChangesTheHeadline(t *testing.T) {
 				for range 10 {
 					p.log.Add(to, sent)
 				}
-				findings := admin.TakeSurvey(t.Context(), p, time.Now()).Findings
+				findings := diagnosis.Diagnose(survey.Take(t.Context(), p)).Findings
 				if name == "Canceled" { // The client has asked for it.
 					if len(findings) > 0 {
 						t.Errorf("a cancel is reported: %s", findings[0].Headline)

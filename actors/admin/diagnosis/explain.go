@@ -78,7 +78,7 @@ func (e *explanation) primary() {
 	case e.withheld != "":
 		e.say("%s is elected but gets no writes: %s.", e.withheld, v.Explanation.Tell(e.now))
 	case v.Elected == "":
-		e.say("There has been no primary for %s. Reason: %s.", prose.Duration(e.now.Sub(v.Since)), v.Why)
+		e.say("There has been no primary for %s. Reason: %s.", prose.Duration(e.now.Sub(v.Since)), whyNoPrimary(e.Row))
 		for _, f := range v.Explanation {
 			if !slices.ContainsFunc(e.Hosts, func(h shard.HostRow) bool { return strings.HasPrefix(f.Why, string(h.Host)+": ") }) &&
 				!strings.HasPrefix(f.Why, "no primary has been known") && !strings.HasPrefix(f.Why, "the shard is ") { // said elsewhere

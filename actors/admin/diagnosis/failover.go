@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"fencepost/actors/admin/prose"
-	"fencepost/actors/monitor"
 	"fencepost/actors/shard/lost"
 	"fencepost/actors/shard/story"
 	"fencepost/internal/role"
@@ -30,7 +29,7 @@ func (d shardDiagnosis) failover(stories []story.Story) role.Host {
 	if slices.ContainsFunc(d.LostCommits, func(l lost.Failover) bool { return l.From == old.Host }) {
 		return "" // That finding tells of the failover, and its steps must come first.
 	}
-	isSilent := (IsSilent(&old) || old.Late) && old.Monitor != monitor.Rejected
+	isSilent := (IsSilent(&old) || old.Late) && !refusesProbe(&old)
 	isMissing := isSilent && old.Last.Verdict.OutOfRecovery()
 	hasCausedErrors := slices.ContainsFunc(d.survey.Errors.Failures, func(e senterrors.Entry) bool { return happenedIn(last, &e) })
 	if !isMissing && !hasCausedErrors {

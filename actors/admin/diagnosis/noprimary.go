@@ -17,12 +17,7 @@ func (d shardDiagnosis) noPrimary() {
 		return
 	}
 	f := d.add(Outage, "has no primary")
-	duration := prose.Duration(d.now.Sub(d.View.Since))
-	if d.View.Why == "started" {
-		f.fact("This process has found no server to write to since it began to look, %s ago.", duration)
-	} else {
-		f.fact("This process has had no server to write to for %s. Reason: %s.", duration, withoutJargon(d.View.Why))
-	}
+	f.fact("This process has had no server to write to for %s. Reason: %s.", prose.Duration(d.now.Sub(d.View.Since)), withoutJargon(whyNoPrimary(d.Row)))
 	if d.View.Hint != "" && !d.isCutOff && d.detour() == nil {
 		f.step("%s", Hint(d.Row))
 	}
@@ -48,6 +43,14 @@ func (d shardDiagnosis) noPrimary() {
 	if len(d.Sources) > 0 {
 		f.step("Check the cluster manager and SHOW SOURCES.")
 	}
+}
+
+// whyNoPrimary is the view's reason. That of a shard's first view is a word that would explain nothing.
+func whyNoPrimary(r *shard.Row) string {
+	if r.View.Why == "started" {
+		return "no host has been confirmed as the primary yet"
+	}
+	return r.View.Why
 }
 
 func (d shardDiagnosis) adviseOnDeadPrimary(f *Finding) {

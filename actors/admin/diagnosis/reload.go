@@ -29,7 +29,7 @@ func (all *findings) checkRefusedFiles(s *survey.Survey) {
 	}
 	first := s.RefusedFiles[0]
 	f := all.add(Degraded, AboutPools, "", "A reload was refused")
-	f.Headline += ": " + mistakes[0]
+	f.Headline += " (" + mistakes[0] + ")"
 	f.fact("That was %s ago. What the files had before is still in force.", prose.Duration(max(s.At.Sub(first.At), time.Millisecond)))
 	for _, mistake := range mistakes[1:] {
 		f.fact("Also: %s", mistake)

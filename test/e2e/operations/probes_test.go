@@ -51,10 +51,12 @@ func TestFailedProbeIsQuoted(t *testing.T) {
 				return strings.Contains(page, c.quote) && strings.Contains(page, c.step)
 			})
 			page := LeadsWith(t, p.Fencepost, "Shard main has no primary")
-			t.Log(page)
 			Mentions(t, "the page", page, "1. "+c.step)
+			explained, _ := runProgram("explain", p.File)
+			explained = strings.Join(strings.Fields(explained), " ")
+			Mentions(t, "explain", explained, c.quote)
 			for _, wrong := range []string{"promote a standby", "Reason: started", "does not speak"} {
-				Same(t, "the page says "+wrong, strings.Contains(page, wrong), false)
+				Same(t, "it says "+wrong, strings.Contains(page+explained, wrong), false)
 			}
 		})
 	}

@@ -13,7 +13,7 @@ import (
 
 func TestRefusedReloadIsAFinding(t *testing.T) {
 	t.Parallel()
-	const healthy, refused = "All shards are healthy", "A reload was refused: "
+	const refused = "A reload was refused"
 	for name, c := range map[string]struct{ file, mistake, want string }{
 		"typo":        {"settings", "[users.x]\npasword = 'sesame'\n", "did you mean password?"},
 		"syntax":      {"settings", "[users.x]\n\n\n\nx = [sesame\n", "fencepost.toml:"},
@@ -47,7 +47,6 @@ func TestRefusedReloadIsAFinding(t *testing.T) {
 			}
 			page := LeadsWith(t, p, refused)
 			explained, _ := runProgram("explain", p.File)
-			t.Log(explained)
 			for _, text := range []string{page, explained} {
 				Mentions(t, "the finding", strings.Join(strings.Fields(text), " "), refused, c.want, "a restart would fail")
 				Same(t, "it has the secret", strings.Contains(text, "sesame"), false)
@@ -56,7 +55,7 @@ func TestRefusedReloadIsAFinding(t *testing.T) {
 			if c.file == "settings" || c.file == "certificate" {
 				l.Command("RELOAD")
 			}
-			LeadsWith(t, p, healthy)
+			awaitNoFinding(t, l)
 		})
 	}
 }
@@ -67,5 +66,10 @@ func TestSettingThatNeedsARestartIsAFinding(t *testing.T) {
 	l.Set("listen_backlog = 200")
 	LeadsWith(t, l.Pooler.Fencepost, "Changed settings need a restart: listen_backlog")
 	l.Set("listen_backlog = 100")
-	LeadsWith(t, l.Pooler.Fencepost, "All shards are healthy")
+	awaitNoFinding(t, l)
+}
+
+func awaitNoFinding(t *testing.T, l *Lab) {
+	t.Helper()
+	Await(t, "the finding ends", func() bool { return l.Rows("SHOW FINDINGS")[0]["severity"] == "ok" })
 }
