@@ -105,7 +105,7 @@ func (w *process) accept(s *server) {
 	}
 	host := s.addr
 	if s == w.heir {
-		host = "" // it is listed under the address that it has taken over
+		host = w.lost.addr // It is listed under the address that it has taken over.
 	}
 	w.system.Root.Send(w.shardPID, &shard.Accept{Host: host, Reply: make(chan shard.Accepted, 1)})
 }

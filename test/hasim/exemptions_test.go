@@ -26,6 +26,7 @@ const (
 	refusesReadOnly                         // a server that is read-only by its own settings gets no writes
 	agrees                                  // members that hear each other have one primary
 	refusesStrangers                        // a server gets no writes while several other hosts belong to another cluster
+	electsTheFollowed                       // the server that all standbys follow is elected without an operator
 
 	looks  = seesPromotions | asksAfterStandstill
 	grants = keepsItsPrimary | goesOnServing
@@ -68,6 +69,9 @@ var exemptions = []struct {
 	{looks | trusts, "A virtual IP address or a Kubernetes Service moves", incident.readdressed},
 	{keepsItsPrimary, "A virtual IP address or a Kubernetes Service moves", func(i incident) bool {
 		return i.mistaken
+	}},
+	{electsTheFollowed, "A member is killed, and the primary restarts at a new address", func(i incident) bool {
+		return i.mayWriteElsewhere()
 	}},
 	{refusesStrangers, "At the first start, only a server of another cluster answers", func(i incident) bool {
 		return i.oracle.hostsWereAdded()

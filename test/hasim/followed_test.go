@@ -31,6 +31,21 @@ func (w *world) followed() *server {
 	return nil
 }
 
+// lastPrimary is the address that a member had elected when it was killed.
+type lastPrimary struct {
+	addr string
+	at   time.Time
+}
+
+// mayWriteElsewhere reports whether a member that was killed a moment ago had its primary at an address that is no longer listed. For all
+// that the others know, it is only cut off and writes to another server. With world.mu held.
+func (w *world) mayWriteElsewhere() bool {
+	return slices.ContainsFunc(w.lastPrimaries, func(last lastPrimary) bool {
+		isListed := slices.ContainsFunc(w.servers, func(s *server) bool { return s.addr == last.addr })
+		return last.addr != "" && !isListed && time.Since(last.at) < w.plan.base.Election.SeatTTL()
+	})
+}
+
 // mustElect is the server that a process has to elect by itself, or nil. As after the repair, only an operator can lower the floor, lift
 // a bar or choose between two clusters. With oracle.mu and world.mu held.
 func (o *oracle) mustElect(v *shard.View) *server {
@@ -66,7 +81,7 @@ func (o *oracle) awaitsOperator(v *shard.View) {
 		return
 	}
 	since := o.unelectedSince
-	if now.Sub(since) > followedLimit && !w.excused(keepsItsPrimary, incident{on: p, began: since, since: since}) {
+	if now.Sub(since) > followedLimit && !w.excused(keepsItsPrimary|electsTheFollowed, incident{on: p, began: since, since: since}) {
 		w.problem("all standbys follow %s, or it has all that they confirmed, since %v, and it is not elected: %s", p.addr, since.Sub(epoch), v.Explanation.Tell(now))
 		o.unelected = nil
 	}

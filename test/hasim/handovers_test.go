@@ -124,6 +124,9 @@ func TestPastHistoriesWithHandovers(t *testing.T) {
 		{seed: 102002664},                       // the two processes of an upgrade elect different servers, and one of those hangs
 		{seed: 102002737},                       // a reload replaces the shard right after a standstill
 		{seed: 104002091},                       // an answer from before FORGET reaches the shard that a reload has made since
+		{seed: 105000101},                       // a twin takes the primary's address for good
+		{seed: 105000413},                       // the primary restarts at a new address, right after a member was killed
+		{seed: 106001558},                       // ACCEPT is for a server that has died, while another is on hold
 	} {
 		past.resolves = resolvesByDefault(past.seed)
 		past.withHolds = past.resolves

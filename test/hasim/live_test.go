@@ -124,6 +124,10 @@ func (w *world) whole() *server {
 	}
 	w.wholeZone()
 	p := w.choose()
+	if w.lost != nil && w.lost.outOfRecovery() && w.lost.timeline() == p.timeline() {
+		// Two writers on one timeline are still a fault, in which a member keeps the one that it has.
+		w.lost.crash(true)
+	}
 	for _, s := range w.servers {
 		l, _ := s.state()
 		if l == alive {

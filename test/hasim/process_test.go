@@ -166,6 +166,7 @@ func (w *process) kill() {
 		s.link.breakThose(func(c *serverEnd) bool { return c.from == w })
 	}
 	w.mu.Lock()
+	w.lastPrimaries = append(w.lastPrimaries, lastPrimary{w.shard.View().Elected, w.died})
 	front := w.front
 	if w.promiser == w { // its operator hears that it is gone, and the others let writes go on
 		w.paused = time.Time{}

@@ -62,6 +62,7 @@ type world struct {
 	paused        time.Time               // … until then
 	promisedStart int64                   // … in that start of the server: rebuilt and promoted, it is a new primary
 	promiser      *process                // whose console
+	lastPrimaries []lastPrimary           // of the members that were killed
 	moved         time.Time               // when names changed last
 	forgot        time.Time               // when FORGET was given last
 	forgetsRun    []time.Time             // when each was taken in
