@@ -4,6 +4,8 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -58,6 +60,31 @@ func TestFailedProbeIsQuoted(t *testing.T) {
 			for _, wrong := range []string{"promote a standby", "Reason: started", "does not speak"} {
 				Same(t, "it says "+wrong, strings.Contains(page+explained, wrong), false)
 			}
+		})
+	}
+}
+
+// The error changes under one process, whose monitor is refused all the time.
+func TestLatestRefusalIsQuoted(t *testing.T) {
+	t.Parallel()
+	g := StartGroup(t, Front{})
+	g.SQL("CREATE ROLE watcher LOGIN PASSWORD 'right' CONNECTION LIMIT 0")
+	path := filepath.Join(g.Node.DataDir, "pg_hba.conf")
+	rules := File(t, path)
+	g.Settings.Shard += "\nmonitor_user = 'watcher'\nmonitor_password = 'wrong'"
+	for _, c := range []struct{ rule, quote, step string }{
+		{"hostnossl all watcher all reject", "no encryption", "set server_tls_sslmode"},
+		{"host all watcher all trust", "too many connections", "CONNECTION LIMIT"},
+		{"host all watcher all scram-sha-256", "password authentication failed", "monitor_password"},
+	} {
+		Must(t, os.WriteFile(path, []byte(c.rule+"\n"+rules), 0o600))
+		g.SQL("SELECT pg_reload_conf()")
+		if g.Pooler == nil {
+			g.Pooler = StartPooler(t, g.Settings)
+		}
+		Await(t, c.quote+" and "+c.step, func() bool {
+			first := g.Rows("SHOW FINDINGS")[0]
+			return strings.Contains(first["headline"], c.quote) && strings.Contains(first["first_step"], c.step)
 		})
 	}
 }
