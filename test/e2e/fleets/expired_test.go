@@ -1,0 +1,33 @@
+package fleets
+
+import (
+	"crypto/x509"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"fencepost/soak/fleet"
+	"fencepost/soak/rig/testcert"
+	. "fencepost/test/e2e"
+)
+
+// The other member goes on writing over the connections that it has.
+func TestMemberRestartsAfterThePrimarysCertificateExpired(t *testing.T) {
+	t.Parallel()
+	l := StartFleet(t, fleet.Config{Members: 2})
+	ca := testcert.New(t)
+	OfferTLS(t, l.Primary().Node, ca, ca.Issue("localhost", func(c *x509.Certificate) {
+		c.NotBefore, c.NotAfter = time.Now().Add(-2*time.Hour), time.Now().Add(-time.Hour)
+	}))
+	OfferTLS(t, l.Servers[1].Node, ca, ca.Issue("localhost", nil))
+	m := l.Members[0]
+	Must(t, m.Stop())
+	verifying := fmt.Sprintf("[fencepost]\nserver_tls_sslmode = 'verify-ca'\nserver_tls_ca_file = %q", ca.CA)
+	Must(t, m.Rewrite(strings.Replace(File(t, m.File), "[fencepost]", verifying, 1)))
+	Must(t, m.Start(t.Context()))
+	page := LeadsWith(t, m.Fencepost, "Shard main has a primary that works for member m2, but not for this one, because TLS")
+	first, _, _ := strings.Cut(page, "\n\n")
+	Mentions(t, "the first finding", first, "certificate has expired", "1. Renew", "Promote nothing")
+	Same(t, "it advises a promotion", strings.Contains(page, "promote a standby"), false)
+}
