@@ -16,7 +16,7 @@ var styleOfSeverity = map[diagnosis.Severity]tcell.Style{
 	diagnosis.Critical: strong.Foreground(color.Red).Reverse(true),
 }
 
-// findings returns the rows of SHOW FINDINGS. Version 0.4.0 refuses that command, and its tables are still worth showing.
+// findings returns the rows of SHOW FINDINGS. Version 0.4.0 refuses that command, but its explanations begin with its worst finding.
 func (c *Console) findings(ctx context.Context) ([]row, error) {
 	tables, err := c.show(ctx, "SHOW FINDINGS")
 	switch {
@@ -25,7 +25,11 @@ func (c *Console) findings(ctx context.Context) ([]row, error) {
 	case c.conn.IsClosed():
 		return nil, err
 	}
-	return []row{{"headline": "This process does not list its problems here. Run fencepost explain."}}, nil
+	tables, err = c.show(ctx, "SHOW EXPLANATIONS")
+	if err != nil || len(tables[0]) == 0 || tables[0][0]["topic"] != "What is wrong" {
+		return nil, err
+	}
+	return []row{{"severity": string(diagnosis.Warning), "headline": tables[0][0]["text"] + " Run fencepost explain."}}, nil
 }
 
 // worstFinding is the top of the screen: the headline and the first step, in about room lines.

@@ -133,7 +133,7 @@ func (c *canvas) timeline(now time.Time) {
 	c.figures(now)
 	top, above := c.y, c.String()
 	c.Reset()
-	c.y += 26
+	c.y += 36
 	c.bands("Hosts said", false)
 	c.bands("Members chose", true)
 	if n := s.Clients.Served + s.Clients.Refused + s.Clients.Waiting; n > 0 {
