@@ -25,6 +25,10 @@ func (f *fleet) received(ctx actor.Context, now time.Time, msg *received) {
 		f.noteArrived(now, msg.bytes)
 		return
 	}
+	if msg.bytes[0] == summaryMessage {
+		f.summaryArrived(msg)
+		return
+	}
 	l, err := decodeMessage(msg.bytes)
 	if err != nil {
 		f.skipUnreadable(err)
@@ -112,6 +116,7 @@ func (f *fleet) nodeSeen(now time.Time, msg *nodeSeen) {
 	if fresh {
 		f.cfg.Log.Info().Str("member", m.Member).Stringer("addr", msg.node.addr).Stringer("boot", m.Boot).Str("version", m.Version).Msg("fleet: member joined")
 		f.welcome(now, seen)
+		f.journal.obstacles.overcome(msg.node.addr)
 	}
 	f.resolveCollision(seen)
 	f.retryEarlyCancels(now)
@@ -143,6 +148,7 @@ func (f *fleet) pinged(now time.Time, msg *pinged) {
 func (f *fleet) recount() {
 	f.store.members.Store(int64(max(1, f.roster.alive())))
 	f.noteContacts(time.Now())
+	f.findDifferences()
 }
 
 func (f *fleet) attach(msg *Attach) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"fencepost/cluster/drift"
 	"fencepost/cluster/evidence"
 	"fencepost/cluster/roll"
 	"fencepost/internal/guard"
@@ -27,6 +28,11 @@ type Description struct {
 	Members  []MemberRow
 	Evidence []EvidenceRow
 	Problems []ProblemRow
+	// Differences are shared, and must not be changed.
+	Differences []drift.Difference
+	Obstacles   []Obstacle
+	// Twins has a sentence for each name or peer_id that several members use.
+	Twins []string
 }
 
 // MemberRow is one run of one process.
@@ -50,6 +56,10 @@ type MemberRow struct {
 	Differs        []string
 	// Shares are sorted by server. There are none for a member that is not alive, or that runs without fleet_max_server_connections.
 	Shares []ShareRow
+	// SharesFindings is false for version 0.4, whose silence says nothing about its health.
+	SharesFindings bool
+	// Summary is the text of another member's last PublishSummary, or nil if that has expired. It must not be changed.
+	Summary []byte
 }
 
 // ShareRow is one member's part of fleet_max_server_connections at one server, in connections.
@@ -125,6 +135,7 @@ func (f *fleet) memberRows(now time.Time) []MemberRow {
 			PeerID: m.PeerID, RoundTrip: m.trip, LastHeard: m.heard, Clients: m.clients, Servers: m.servers, Draining: m.Draining,
 			Admin: m.Admin, Differs: slices.Clone(m.differs),
 			SettingsDiffer: f.hasOtherDigest(m) && !m.agrees,
+			SharesFindings: m.SharesFindings, Summary: f.summaryOf(now, m),
 		}
 		if !m.node.addr.IsValid() {
 			r.Address = ""
@@ -148,6 +159,7 @@ func (f *fleet) describe(now time.Time) *Description {
 	d := &Description{
 		Name: f.cfg.Name, Ready: f.ready, Joined: f.joined, Open: f.link != nil, Size: f.cfg.Size, Alive: f.roster.alive(),
 		Keys: len(f.keys.GetKeys()), Members: f.memberRows(now), Problems: f.journal.rows(),
+		Differences: f.differences, Obstacles: f.journal.obstacles.current(now), Twins: f.roster.twins(now),
 	}
 	_, d.Unknown = f.absent()
 	var all []evidence.Record
@@ -232,11 +244,14 @@ func (f *fleet) families() []metrics.Family {
 	if f.ready {
 		ready = 1
 	}
+	refused := slices.DeleteFunc(f.journal.obstacles.current(time.Now()), func(o Obstacle) bool { return !o.IsOfMember() })
 	demand, share := f.shareFamilies()
 	return []metrics.Family{
 		demand,
 		share,
 		members,
+		f.differencesFamily(),
+		one("fleet_refused_peers", "Processes that keep trying to join this fleet, or that this member tries to join, with another secret_key or fleet name.", metrics.Gauge, float64(len(refused))),
 		one("fleet_missing_members", "Members that do not answer and may still be writing.", metrics.Gauge, float64(states[Dead]+unknown)),
 		one("fleet_size", "Members that a starting process expects (fleet_size).", metrics.Gauge, float64(f.cfg.Size)),
 		one("fleet_ready", "Whether this member has contacted the others, or waited long enough, to allow writes.", metrics.Gauge, ready),

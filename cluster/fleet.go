@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/strategy"
+	"fencepost/cluster/drift"
 	"fencepost/cluster/evidence"
 	"fencepost/cluster/quota"
 	"fencepost/internal/guard"
@@ -44,6 +45,8 @@ type durable struct {
 	meta        meta
 	settings    map[string]string
 	mayDiffer   []string
+	alike       map[string]string
+	differences []drift.Difference
 	ready       bool
 	joined      bool
 	counts      counts
@@ -55,6 +58,7 @@ type durable struct {
 
 	ledger          *quota.Ledger
 	shareGeneration uint64
+	summaryEdition  uint64
 }
 
 // subscriber is a shard.
@@ -157,6 +161,9 @@ func (f *fleet) receiveOthers(ctx actor.Context, now time.Time) {
 	case *SetDraining:
 		f.meta.Draining = msg.Draining
 		f.announce()
+		f.findDifferences()
+	case *PublishSummary:
+		f.publishSummary(msg.Text)
 	case *SetLoad:
 		f.store.load.Store(uint64(msg.Clients)<<32 | uint64(msg.Servers))
 	case *SetSettings:
@@ -187,7 +194,7 @@ func (f *fleet) WhileDown(ctx actor.Context) (keep bool) {
 		}
 	case *Close, *closed:
 		ctx.Stop(ctx.Self())
-	case *Publish, *pinged: // They are repeated.
+	case *Publish, *PublishSummary, *pinged: // They are repeated.
 	case *Operate: // Its sender has a time limit, after which the operation must not begin.
 	default:
 		return true
@@ -214,6 +221,7 @@ func (f *fleet) started(ctx actor.Context, now time.Time) {
 	if f.meta.Member == "" {
 		f.meta = meta{Boot: f.cfg.Boot, PeerID: f.cfg.PeerID, Member: f.cfg.Member, Version: f.cfg.Version, Admin: f.cfg.AdminAddr}
 		f.meta.HasRandomPeerID = f.cfg.Renumbered != nil
+		f.meta.SharesFindings = true
 		f.waitUntil = now.Add(f.cfg.JoinWait)
 	}
 	f.configure(now)

@@ -66,6 +66,9 @@ func (f *fleet) joinedRound(ctx actor.Context, now time.Time, msg *joined) {
 			f.rounds.next = again
 		}
 	}
+	for _, name := range msg.unresolved {
+		f.journal.obstacles.note(now, Obstacle{Cause: NoAddress, Peer: name})
+	}
 	if f.heard {
 		f.joined = true
 	}

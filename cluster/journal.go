@@ -17,8 +17,9 @@ import (
 // journal logs what goes wrong, each problem at once and then at most once a minute with its count, and remembers it for
 // SHOW FLEET until it expires. It is memberlist's log, too. It may be used on any goroutine.
 type journal struct {
-	log zerolog.Logger
-	now func() time.Time
+	log       zerolog.Logger
+	now       func() time.Time
+	obstacles obstacles
 
 	mu       sync.Mutex          // guards what follows; nothing but the log is called while it is held
 	problems map[string]*problem // by their name in the log
@@ -48,7 +49,7 @@ const (
 )
 
 func newJournal(log zerolog.Logger) *journal {
-	return &journal{log: log, now: time.Now, problems: make(map[string]*problem)}
+	return &journal{log: log, now: time.Now, problems: make(map[string]*problem), obstacles: obstacles{seen: map[Obstacle]sighting{}}}
 }
 
 // note notes a problem. what is always the same text for the same problem.
@@ -146,6 +147,7 @@ func (j *journal) noteLine(b []byte) {
 			level = zerolog.DebugLevel
 		}
 	}
+	j.obstacles.noteLine(j.now(), line)
 	if level == zerolog.DebugLevel {
 		j.log.Debug().Str("detail", line[:min(len(line), maxDetail)]).Msg("memberlist")
 		return

@@ -239,8 +239,15 @@ func (l *link) join(cfg *Config, names []string, known []netip.AddrPort, dead []
 		defer cancel()
 		found := make(chan []netip.AddrPort, len(names)+1)
 		found <- dead
+		var unresolved sync.Map
 		for _, name := range names {
-			guard.Go(func(*guard.Panic) { found <- nil }, func() { found <- lookup(ctx, cfg, name) })
+			guard.Go(func(*guard.Panic) { found <- nil }, func() {
+				addrs := lookup(ctx, cfg, name)
+				if len(addrs) == 0 {
+					unresolved.Store(name, true)
+				}
+				found <- addrs
+			})
 		}
 		var tried []netip.AddrPort
 		var reached sync.Map
@@ -270,6 +277,9 @@ func (l *link) join(cfg *Config, names []string, known []netip.AddrPort, dead []
 			if _, ok := reached.Load(a); !ok {
 				result.missing = append(result.missing, a)
 			}
+		}
+		for name := range unresolved.Range {
+			result.unresolved = append(result.unresolved, name.(string))
 		}
 		l.send(result)
 	})

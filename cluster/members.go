@@ -50,9 +50,11 @@ type member struct {
 	messages window        // of it that arrived
 	streams  chan struct{} // one token for each message to it that is being written
 	cancels  int           // for it that it has not dealt with yet
-	asked    uint64        // the digest of its settings that it was asked about last
-	differs  []string      // settings in which it differs
-	agrees   bool          // it has answered, and differs only in settings that may differ
+	summary  heardSummary
+	alike    map[string]string // its SetSettings.Alike, as far as they are known
+	asked    digests           // of the settings that it was asked about last
+	differs  []string          // settings in which it differs
+	agrees   bool              // it has answered, and differs only in settings that may differ
 }
 
 // How long, and how many, members that are gone are remembered: to join them again, and for people.
@@ -155,6 +157,18 @@ func compareMembers(a, b *member) int {
 // others are the members that are alive, without this one.
 func (r *roster) others() []*member {
 	return slices.DeleteFunc(r.sorted(), func(m *member) bool { return m.self || m.state != Alive })
+}
+
+// isPresent reports whether a member is alive, has not said goodbye, and has not been replaced by a later run at its address.
+func (r *roster) isPresent(m *member) bool {
+	for _, other := range r.byName {
+		isLater := other.self || other.state == Alive && other.since.After(m.since)
+		takesItsPlace := isLater && other.node.addr == m.node.addr
+		if takesItsPlace && !m.self {
+			return false
+		}
+	}
+	return m.state == Alive && !m.farewell
 }
 
 // reached is where the other members that are alive are reached.

@@ -211,7 +211,7 @@ func (p *port) DialTimeout(addr string, timeout time.Duration) (net.Conn, error)
 	}
 	mine, theirs := memconn.Pipe(1 << 20)
 	select {
-	case peer.streams <- theirs:
+	case peer.streams <- accepted{theirs, p.addr}:
 	case <-peer.closed:
 		return nil, errors.New("connection refused")
 	}
@@ -220,6 +220,14 @@ func (p *port) DialTimeout(addr string, timeout time.Duration) (net.Conn, error)
 	}
 	return mine, nil
 }
+
+// accepted is a connection that knows who has opened it.
+type accepted struct {
+	net.Conn
+	from netip.AddrPort
+}
+
+func (a accepted) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(a.from) }
 
 type tapped struct {
 	net.Conn

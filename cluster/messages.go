@@ -162,7 +162,12 @@ type (
 		Settings map[string]string
 		// MayDiffer are keys whose differences are not reported. They stay in Settings because version 0.4 compares them.
 		MayDiffer []string
+		// Alike are the settings for package drift.
+		Alike map[string]string
 	}
+	// PublishSummary sends this member's findings to the members that read them. Text has 1 to MaxSummary bytes. It may be lost, and
+	// expires after SummaryLasts, so the sender repeats it. Nothing answers.
+	PublishSummary struct{ Text []byte }
 	// Configure replaces what a reload may change.
 	Configure struct {
 		Join []string
@@ -206,8 +211,9 @@ type (
 		clients, servers uint32
 	}
 	joined struct { // a round of attempts to join is over
-		tried   int
-		missing []netip.AddrPort // of them
+		tried      int
+		missing    []netip.AddrPort // of them
+		unresolved []string         // names in join
 	}
 	tick        struct{ generation uint64 }
 	shareTick   struct{ generation uint64 }

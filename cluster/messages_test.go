@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -310,6 +311,15 @@ func TestStrangers(t *testing.T) {
 				time.Sleep(2 * time.Minute)
 				if a, b := proxies[0].describe(), proxies[2].describe(); a.Alive != 2 || b.Alive != 1 || len(a.Problems) == 0 {
 					t.Errorf("%d and %d members, problems %v", a.Alive, b.Alive, a.Problems)
+				}
+				causes := map[int]ObstacleCause{0: OtherKey, 2: OtherKey}
+				if name == "another name" {
+					causes = map[int]ObstacleCause{0: OtherName, 2: NotOurs}
+				}
+				for i, cause := range causes {
+					if got := proxies[i].describe().Obstacles; !slices.ContainsFunc(got, func(o Obstacle) bool { return o.Cause == cause }) {
+						t.Errorf("m%d has the obstacles %v, want %q", i, got, cause)
+					}
 				}
 				_, in := proxies[0].knows("10.0.0.1:5432", 9)
 				_, out := proxies[2].knows("10.0.0.1:5432", 3)

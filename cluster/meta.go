@@ -18,7 +18,9 @@ type meta struct {
 	Version  string
 	Admin    string
 
-	SharesLimit     bool // It has fleet_max_server_connections, and reads notes.
+	SharesLimit     bool   // It has fleet_max_server_connections, and reads notes.
+	SharesFindings  bool   // It sends and reads summaries.
+	Alike           uint64 // is the digest of SetSettings.Alike; 0: not told
 	HasRandomPeerID bool
 	// FormerPeerIDs are the numbers that it has given up after collisions, the latest first. Unused places are 0.
 	FormerPeerIDs [8]uint32
@@ -29,6 +31,9 @@ const flagRandomPeerID = 0x80
 
 // flagSharesLimit stands for SharesLimit.
 const flagSharesLimit = 0x40
+
+// flagSharesFindings stands for SharesFindings. With it, Alike comes last.
+const flagSharesFindings = 0x20
 
 // The longest texts, in bytes.
 const (
@@ -53,6 +58,9 @@ func (m meta) encode() []byte {
 	if m.SharesLimit {
 		flags |= flagSharesLimit
 	}
+	if m.SharesFindings {
+		flags |= flagSharesFindings
+	}
 	b = append(b, flags)
 	for _, t := range []struct {
 		text string
@@ -65,6 +73,9 @@ func (m meta) encode() []byte {
 		for _, peerID := range m.FormerPeerIDs {
 			b = binary.BigEndian.AppendUint32(b, peerID)
 		}
+	}
+	if m.SharesFindings {
+		b = binary.BigEndian.AppendUint64(b, m.Alike)
 	}
 	return b
 }
@@ -86,6 +97,10 @@ func decodeMeta(b []byte) (m meta, err error) {
 		for i := range m.FormerPeerIDs {
 			m.FormerPeerIDs[i] = in.u32()
 		}
+	}
+	m.SharesFindings = flags&flagSharesFindings != 0
+	if m.SharesFindings {
+		m.Alike = in.u64()
 	}
 	if in.short || m.Member == "" || m.Boot == (evidence.Boot{}) {
 		return meta{}, errors.New("metadata: cut off or without a name")

@@ -3,8 +3,6 @@ package cluster
 import (
 	"bytes"
 	"cmp"
-	"fmt"
-	"hash/fnv"
 	"maps"
 	"slices"
 	"time"
@@ -38,9 +36,6 @@ type servedRequest struct {
 	cancel   bool
 	digest   []byte // of the asker's roll; nil if it sent none
 }
-
-// settingsVerb asks a member for its settings. No operation of others has a name like that.
-const settingsVerb = "\x00settings"
 
 const (
 	defaultTimeout = 10 * time.Second
@@ -91,11 +86,7 @@ func (f *fleet) requestArrived(ctx actor.Context, now time.Time, from *member, l
 		f.serve(ctx, now, from, l)
 		return
 	}
-	done := &OperationDone{}
-	for _, k := range slices.Sorted(maps.Keys(f.settings)) {
-		done.Rows = append(done.Rows, []string{k, f.settings[k]})
-	}
-	f.respond(&servedRequest{from: from, request: l.request}, done)
+	f.respond(&servedRequest{from: from, request: l.request}, &OperationDone{Rows: f.settingsRows()})
 }
 
 func (f *fleet) operationDone(now time.Time, msg *OperationDone) {
@@ -211,7 +202,7 @@ func (f *fleet) expireRequests(now time.Time) {
 
 func (f *fleet) failRequest(id uint64, r *request, why string) {
 	if r.settings != nil {
-		r.settings.asked = 0 // again at the next occasion
+		r.settings.asked = digests{} // again at the next occasion
 		delete(f.requests, id)
 		return
 	}
@@ -227,79 +218,4 @@ func (f *fleet) abandonRequests() {
 	for _, id := range slices.Sorted(maps.Keys(f.requests)) {
 		f.failRequest(id, f.requests[id], "this member is leaving the fleet")
 	}
-}
-
-func (f *fleet) setSettings(msg *SetSettings) {
-	f.settings = maps.Clone(msg.Settings)
-	f.mayDiffer = msg.MayDiffer
-	h := fnv.New64a()
-	for _, k := range slices.Sorted(maps.Keys(f.settings)) {
-		fmt.Fprintf(h, "%q=%q\n", k, f.settings[k])
-	}
-	f.meta.Settings = max(h.Sum64(), 1)
-	f.announce()
-	for _, m := range f.roster.others() {
-		m.asked = 0
-		f.compareSettings(m)
-	}
-}
-
-// hasOtherDigest reports whether both members have told of their settings, and these are not exactly the same.
-func (f *fleet) hasOtherDigest(m *member) bool {
-	return f.meta.Settings != 0 && m.Settings != 0 && f.meta.Settings != m.Settings
-}
-
-// compareSettings asks a member for its settings if they are not the same.
-func (f *fleet) compareSettings(m *member) {
-	switch {
-	case !f.hasOtherDigest(m):
-		m.differs = nil
-	case m.asked != m.Settings && m.state == Alive && f.link != nil:
-		m.asked = m.Settings
-		m.agrees = false
-		f.requestID++
-		f.requests[f.requestID] = &request{deadline: time.Now().Add(defaultTimeout), settings: m}
-		f.post(m, &message{kind: requestMessage, request: f.requestID, left: defaultTimeout, verb: settingsVerb})
-	}
-}
-
-// maxDiffers is how many settings in which a member differs are named.
-const maxDiffers = 32
-
-func (f *fleet) settingsArrived(m *member, rows [][]string) {
-	theirs := make(map[string]string, len(rows))
-	for _, row := range rows {
-		if len(row) == 2 {
-			theirs[row[0]] = row[1]
-		}
-	}
-	keys := maps.Clone(f.settings)
-	maps.Copy(keys, theirs)
-	for _, k := range f.mayDiffer {
-		delete(keys, k)
-	}
-	m.differs = nil
-	for _, k := range slices.Sorted(maps.Keys(keys)) {
-		ours, here := f.settings[k]
-		other, there := theirs[k]
-		if here == there && ours == other {
-			continue
-		}
-		if len(m.differs) == maxDiffers {
-			m.differs = append(m.differs, "and more")
-			break
-		}
-		m.differs = append(m.differs, fmt.Sprintf("%s: %s here, %s there", k, shown(ours, here), shown(other, there)))
-	}
-	m.agrees = len(m.differs) == 0
-	if !m.agrees {
-		f.cfg.Log.Warn().Str("member", m.Member).Strs("settings", m.differs).Msg("fleet: a member's settings differ")
-	}
-}
-
-func shown(v string, there bool) string {
-	if !there {
-		return "not set"
-	}
-	return fmt.Sprintf("%q", v[:min(len(v), 200)])
 }

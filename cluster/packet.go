@@ -16,6 +16,7 @@ const (
 	answerMessage
 	farewellMessage
 	noteMessage
+	summaryMessage
 )
 
 // message is what one run of one process sends to one run of another. Its number, which grows with every message of the

@@ -76,7 +76,7 @@ func (s *Fencepost) Fleet() *actor.PID { return s.tree.fleet }
 
 // settingsToCompare lets members that were started for different sizes of the fleet agree, unless fleet_size divides a limit.
 func settingsToCompare(cfg *config.Config) *cluster.SetSettings {
-	msg := &cluster.SetSettings{Settings: common(cfg)}
+	msg := &cluster.SetSettings{Settings: common(cfg), Alike: cfg.Alike()}
 	if cfg.Fleet.MaxDBConnections == 0 {
 		msg.MayDiffer = []string{"fleet.fleet_size"}
 	}

@@ -105,6 +105,30 @@ groups:
           summary: "{{ $labels.instance }} has no contact with {{ $value }} of its fleet's members"
           description: A member that is cut off can miss a promotion. SHOW FLEET names the missing members. DISMISS those that are stopped for good.
 
+      - alert: FencepostWriteSettingsDiffer
+        expr: fencepost_fleet_differing_settings{risk="data"} > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The members of the fleet of {{ $labels.instance }} differ in a setting that decides where writes go"
+          description: "Put off switchovers until they agree. To see the setting and the members, run: fencepost explain"
+
+      - alert: FencepostSettingsDiffer
+        expr: fencepost_fleet_differing_settings{risk="behaviour"} > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The members of the fleet of {{ $labels.instance }} treat clients differently"
+          description: "To see the setting and the members, run: fencepost explain"
+
+      - alert: FencepostCannotJoin
+        expr: fencepost_fleet_refused_peers > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} and another process differ in the fleet's secret_key or name"
+          description: "They do not hear of each other's failovers. To see the other's address, run: fencepost explain"
+
       - alert: FencepostInternalError
         expr: increase(fencepost_panics_total[1h]) > 0
         labels: {severity: warning}

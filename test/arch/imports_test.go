@@ -18,7 +18,7 @@ var pure = []string{
 	"actors/lane/pool", "actors/lane/grant", "actors/lane/placement", "actors/lane/quick",
 	"actors/shard/known", "actors/shard/hold", "actors/shard/trail/confirmed", "actors/shard/election", "actors/shard/health", "actors/shard/trail", "actors/shard/lost",
 	"actors/barrier/catchup", "actors/barrier/visible", "actors/channels/registry", "actors/frontend/phase", "cluster/evidence", "cluster/readiness",
-	"cluster/roll", "cluster/standing", "cluster/quota", "actors/admin/diagnosis", "actors/admin/prose",
+	"cluster/roll", "cluster/standing", "cluster/quota", "cluster/drift", "actors/admin/diagnosis", "actors/admin/prose",
 }
 
 // order is who may import whom: a package may import those on earlier lines. Every package of the product has a place.
@@ -37,7 +37,7 @@ var order = [][]string{
 	{"internal/auth/tokens", "internal/side"},
 
 	{"actors/strategy", "actors/backend/cancellease", "cluster/readiness", "cluster/evidence"},
-	{"actors/backend/prepared", "cluster/roll", "cluster/standing", "cluster/quota"},
+	{"actors/backend/prepared", "cluster/roll", "cluster/standing", "cluster/quota", "cluster/drift"},
 	{"actors/monitor", "actors/backend", "cluster"},
 	{"actors/shard/lost"},
 	{"actors/shard/known"},

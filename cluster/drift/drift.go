@@ -1,0 +1,151 @@
+// Package drift finds the settings in which the members of a fleet differ. It is pure.
+//
+// Keys have the forms "fencepost.KEY", "fleet.KEY", "shards.NAME.KEY" and "databases.NAME.KEY".
+package drift
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Grace is how long a difference may stay as it is, and still count as a change that is being rolled out.
+const Grace = 30 * time.Second
+
+// Member is one member's settings. A key that it lacks is not compared, because its version may not know that setting.
+type Member struct {
+	Name     string
+	Settings map[string]string
+}
+
+// Difference is a setting that has several values.
+type Difference struct {
+	Key string
+	// Values begin with the one that most members have.
+	Values []Value
+	// Since is when the difference appeared, or when a member last changed its value.
+	Since time.Time
+}
+
+// Value is what some members have.
+type Value struct {
+	Text    string
+	Members []string
+}
+
+// The keys whose values list the names of a member's sections, with Separator between them. Each name that only some members have is
+// a Difference, with a key such as "shards.main" and the values Present and Absent.
+const (
+	Shards    = "shards"
+	Databases = "databases"
+	Separator = "\n"
+	Present   = "present"
+	Absent    = "missing"
+)
+
+// Setting is the key without its section, or "" if a whole section differs.
+func (d Difference) Setting() string {
+	if text := d.Values[0].Text; text == Present || text == Absent {
+		return ""
+	}
+	return d.Key[strings.LastIndexByte(d.Key, '.')+1:]
+}
+
+// RisksData reports whether the members can disagree about where writes go.
+func (d Difference) RisksData() bool {
+	return slices.Contains([]string{"on_promotion", "on_two_writers", "hosts", "system_identifier", "isolated", "source_policy", "shard", "dbname"}, d.Setting())
+}
+
+// HasSettled reports whether the difference has outlasted Grace.
+func (d Difference) HasSettled(now time.Time) bool { return now.Sub(d.Since) >= Grace }
+
+// Compare returns the differences, sorted by key. earlier is its last result.
+func Compare(now time.Time, members []Member, earlier []Difference) (found []Difference) {
+	byKey := tabulate(members)
+	for _, key := range slices.Sorted(maps.Keys(byKey)) {
+		if len(byKey[key]) < 2 {
+			continue
+		}
+		d := Difference{Key: key, Since: now}
+		for _, text := range slices.Sorted(maps.Keys(byKey[key])) {
+			d.Values = append(d.Values, Value{Text: text, Members: byKey[key][text]})
+		}
+		slices.SortStableFunc(d.Values, func(a, b Value) int { return len(b.Members) - len(a.Members) })
+		i, isOld := slices.BinarySearchFunc(earlier, key, func(e Difference, key string) int { return cmp.Compare(e.Key, key) })
+		if isOld && !d.hasMovedFrom(earlier[i]) {
+			d.Since = earlier[i].Since
+		}
+		found = append(found, d)
+	}
+	return found
+}
+
+// table has the names of members, by key and value.
+type table map[string]map[string][]string
+
+func (t table) add(key, value, member string) {
+	if t[key] == nil {
+		t[key] = map[string][]string{}
+	}
+	t[key][value] = append(t[key][value], member)
+}
+
+func tabulate(members []Member) table {
+	t := table{}
+	for _, m := range members {
+		for key, value := range m.Settings {
+			t.add(key, value, m.Name)
+		}
+	}
+	t.splitList(Shards, members)
+	t.splitList(Databases, members)
+	return t
+}
+
+// splitList replaces a list of sections by a key for each section.
+func (t table) splitList(list string, members []Member) {
+	delete(t, list)
+	var listers []string
+	owners := map[string][]string{}
+	for _, m := range members {
+		if names := m.Settings[list]; names != "" {
+			listers = append(listers, m.Name)
+			for name := range strings.SplitSeq(names, Separator) {
+				owners[name] = append(owners[name], m.Name)
+			}
+		}
+	}
+	for name := range owners {
+		for _, member := range listers {
+			value := Absent
+			if slices.Contains(owners[name], member) {
+				value = Present
+			}
+			t.add(list+"."+name, value, member)
+		}
+	}
+}
+
+// hasMovedFrom reports whether a member has another value than before. One that comes or goes does not count, or a fleet that keeps
+// scaling would hide a difference for ever.
+func (d Difference) hasMovedFrom(earlier Difference) bool {
+	before := earlier.byMember()
+	for member, text := range d.byMember() {
+		if was, isKnown := before[member]; isKnown && was != text {
+			return true
+		}
+	}
+	return false
+}
+
+func (d Difference) byMember() map[string]string {
+	texts := map[string]string{}
+	for _, v := range d.Values {
+		for _, member := range v.Members {
+			texts[member] = v.Text
+		}
+	}
+	return texts
+}

@@ -1,0 +1,186 @@
+package cluster
+
+import (
+	"fmt"
+	"hash/fnv"
+	"maps"
+	"slices"
+	"time"
+
+	"fencepost/cluster/drift"
+	"fencepost/internal/metrics"
+)
+
+// This file compares the members' settings. There are two sets, each with a digest in the metadata. SetSettings.Settings cannot grow,
+// because version 0.4 would report a difference. SetSettings.Alike is compared among later versions, for the findings.
+
+// settingsVerb asks a member for its settings. No operation of others has a name like that.
+const settingsVerb = "\x00settings"
+
+// digests are those of a member's two sets.
+type digests struct{ settings, alike uint64 }
+
+func digestOf(settings map[string]string) uint64 {
+	h := fnv.New64a()
+	for _, k := range slices.Sorted(maps.Keys(settings)) {
+		fmt.Fprintf(h, "%q=%q\n", k, settings[k])
+	}
+	return max(h.Sum64(), 1)
+}
+
+// settingsRows answers settingsVerb. A row of the second set has an empty third column, for which version 0.4 skips it. What does not
+// fit into a message is left out, beginning with the databases, and is then not compared.
+func (f *fleet) settingsRows() (rows [][]string) {
+	const rowOverhead = 16
+	room := maxMessage - 1024
+	for _, k := range slices.Sorted(maps.Keys(f.settings)) {
+		rows = append(rows, []string{k, f.settings[k]})
+		room -= len(k) + len(f.settings[k]) + rowOverhead
+	}
+	for _, k := range slices.Backward(slices.Sorted(maps.Keys(f.alike))) {
+		room -= len(k) + len(f.alike[k]) + rowOverhead
+		if room < 0 {
+			break
+		}
+		rows = append(rows, []string{k, f.alike[k], ""})
+	}
+	return rows
+}
+
+func (f *fleet) setSettings(msg *SetSettings) {
+	f.settings = maps.Clone(msg.Settings)
+	f.mayDiffer = msg.MayDiffer
+	f.alike = maps.Clone(msg.Alike)
+	f.meta.Settings = digestOf(f.settings)
+	f.meta.Alike = digestOf(f.alike)
+	f.announce()
+	for _, m := range f.roster.others() {
+		m.asked = digests{}
+		f.compareSettings(m)
+	}
+	f.findDifferences()
+}
+
+// hasOtherDigest reports whether both members have told of their settings, and these are not exactly the same.
+func (f *fleet) hasOtherDigest(m *member) bool {
+	return f.meta.Settings != 0 && m.Settings != 0 && f.meta.Settings != m.Settings
+}
+
+// compareSettings asks a member for its settings if they are not the same.
+func (f *fleet) compareSettings(m *member) {
+	if !f.hasOtherDigest(m) {
+		m.differs = nil
+	}
+	isUnlike := f.meta.Alike != 0 && m.Alike != 0 && f.meta.Alike != m.Alike
+	theirs := digests{m.Settings, m.Alike}
+	switch {
+	case !f.hasOtherDigest(m) && !isUnlike:
+		m.asked = digests{}
+		m.alike = nil
+		if m.SharesFindings {
+			m.alike = f.alike // After a reload on either side, they stand in until its answer has arrived.
+		}
+	case m.asked != theirs && m.state == Alive && f.link != nil:
+		m.asked = theirs
+		m.agrees = false
+		f.requestID++
+		f.requests[f.requestID] = &request{deadline: time.Now().Add(defaultTimeout), settings: m}
+		f.post(m, &message{kind: requestMessage, request: f.requestID, left: defaultTimeout, verb: settingsVerb})
+	}
+}
+
+// maxDiffers is how many settings in which a member differs are named.
+const maxDiffers = 32
+
+func (f *fleet) settingsArrived(m *member, rows [][]string) {
+	theirs := make(map[string]string, len(rows))
+	m.alike = map[string]string{}
+	for _, row := range rows {
+		switch len(row) {
+		case 2:
+			theirs[row[0]] = row[1]
+		case 3:
+			m.alike[row[0]] = row[1]
+		}
+	}
+	if !m.SharesFindings {
+		m.alike = f.alikeOfOlder(theirs)
+	}
+	f.findDifferences()
+	keys := maps.Clone(f.settings)
+	maps.Copy(keys, theirs)
+	for _, k := range f.mayDiffer {
+		delete(keys, k)
+	}
+	m.differs = nil
+	for _, k := range slices.Sorted(maps.Keys(keys)) {
+		ours, here := f.settings[k]
+		other, there := theirs[k]
+		if here == there && ours == other {
+			continue
+		}
+		if len(m.differs) == maxDiffers {
+			m.differs = append(m.differs, "and more")
+			break
+		}
+		m.differs = append(m.differs, fmt.Sprintf("%s: %s here, %s there", k, shown(ours, here), shown(other, there)))
+	}
+	m.agrees = len(m.differs) == 0
+	if !m.agrees {
+		f.cfg.Log.Warn().Str("member", m.Member).Strs("settings", m.differs).Msg("fleet: a member's settings differ")
+	}
+}
+
+// alikeOfOlder returns the settings in which a member of version 0.4 differs from this one. The two sets write some values differently,
+// so the first one decides that.
+func (f *fleet) alikeOfOlder(theirs map[string]string) map[string]string {
+	alike := maps.Clone(theirs)
+	maps.DeleteFunc(alike, func(k, v string) bool { return v == f.settings[k] || slices.Contains(f.mayDiffer, k) })
+	return alike
+}
+
+func shown(v string, there bool) string {
+	if !there {
+		return "not set"
+	}
+	return fmt.Sprintf("%q", v[:min(len(v), 200)])
+}
+
+// findDifferences runs whenever settings or members have changed. A draining member is left out, because its settings end with it.
+func (f *fleet) findDifferences() {
+	var members []drift.Member
+	areAllAlike := true
+	for _, m := range f.roster.sorted() {
+		switch {
+		case m.Draining || !f.roster.isPresent(m):
+		case m.self || m.Alike == f.meta.Alike:
+			members = append(members, drift.Member{Name: m.Member, Settings: f.alike})
+		default:
+			members = append(members, drift.Member{Name: m.Member, Settings: m.alike})
+			areAllAlike = false
+		}
+	}
+	if areAllAlike {
+		members = nil
+	}
+	f.differences = drift.Compare(time.Now(), members, f.differences)
+}
+
+// differencesFamily counts those that have outlasted a rolling change.
+func (f *fleet) differencesFamily() metrics.Family {
+	var risky, other float64
+	for _, d := range f.differences {
+		switch {
+		case !d.HasSettled(time.Now()):
+		case d.RisksData():
+			risky++
+		default:
+			other++
+		}
+	}
+	return metrics.Family{
+		Name: "fleet_differing_settings", Type: metrics.Gauge, Labels: []string{"risk"},
+		Help:    "Settings that have differed between members for 30 seconds: those that decide where writes go (data), and the rest (behaviour).",
+		Samples: []metrics.Sample{{Labels: []string{"data"}, Value: risky}, {Labels: []string{"behaviour"}, Value: other}},
+	}
+}

@@ -1,0 +1,43 @@
+package cluster
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"fencepost/cluster/drift"
+)
+
+func TestDifferencesSettleUnlessTheyMove(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		proxies := memFleet(t, newMemnet(22), 3, nil)
+		defer closeAll(proxies)
+		set := func(i int, value, databases string) {
+			proxies[i].send(&SetSettings{Alike: map[string]string{"shards.main.on_promotion": value, "databases": databases}})
+		}
+		expect := func(want string, settled float64) {
+			t.Helper()
+			time.Sleep(drift.Grace * 2 / 3)
+			for _, p := range proxies {
+				var got string
+				for _, d := range p.describe().Differences {
+					got += fmt.Sprint(d.Key, d.Values)
+				}
+				if n := p.counter("fleet_differing_settings", "data"); got != want || n != settled {
+					t.Errorf("%s: %s, %v settled", p.cfg.Member, got, n)
+				}
+			}
+		}
+		set(0, "hold", "a")
+		set(1, "follow", "a")
+		set(2, "follow", "a")
+		expect("shards.main.on_promotion[{follow [m1 m2]} {hold [m0]}]", 0)
+		set(1, "hold", "a")
+		expect("shards.main.on_promotion[{hold [m0 m1]} {follow [m2]}]", 0)
+		expect("shards.main.on_promotion[{hold [m0 m1]} {follow [m2]}]", 1)
+		set(2, "hold", "a\nb")
+		expect("databases.b[{missing [m0 m1]} {present [m2]}]", 0)
+		proxies[2].send(&SetDraining{true})
+		expect("", 0)
+	})
+}

@@ -1,0 +1,45 @@
+package cluster
+
+import (
+	"bytes"
+	"testing"
+	"time"
+)
+
+func TestSummariesArriveAndExpire(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		proxies := memFleet(t, newMemnet(21), 12, nil)
+		defer closeAll(proxies[1:])
+		eventually(t, 30*time.Second, "all see all", func() bool { return whole(proxies) })
+		longest := bytes.Repeat([]byte("abc"), MaxSummary/3)
+		allHave := func(when string, want []byte) {
+			time.Sleep(100 * time.Millisecond)
+			for _, p := range proxies[1:] {
+				if got := p.row("m0").Summary; !bytes.Equal(got, want) {
+					t.Errorf("%s: %s has %d bytes, want %d", when, p.cfg.Member, len(got), len(want))
+				}
+			}
+		}
+		proxies[0].send(&PublishSummary{longest})
+		allHave("at first", longest)
+		time.Sleep(SummaryLasts)
+		allHave("after silence", nil)
+		proxies[0].send(&PublishSummary{[]byte("short")})
+		allHave("after a new one", []byte("short"))
+		proxies[0].close()
+		allHave("after its goodbye", nil)
+	})
+}
+
+func TestOldPartsDoNotRenewASummary(t *testing.T) {
+	var h heardSummary
+	began := time.Now()
+	h.add(began, summaryPart{edition: 2, count: 1, text: []byte("new")})
+	for _, p := range []summaryPart{{edition: 2, count: 1}, {edition: 1, count: 1}, {edition: 3, count: 2}, {edition: 4, index: 1, count: 2}} {
+		p.text = []byte("other")
+		h.add(began.Add(time.Second), p)
+	}
+	if string(h.text) != "new" || !h.at.Equal(began) {
+		t.Errorf("%q after %v", h.text, h.at.Sub(began))
+	}
+}
