@@ -144,6 +144,7 @@ type (
 		Member  string
 		Boot    evidence.Boot
 		Address string
+		IsSelf  bool
 		Err     string
 		Rows    [][]string
 	}

@@ -51,7 +51,7 @@ func (f *fleet) operate(ctx actor.Context, now time.Time, msg *Operate) {
 	asked := slices.DeleteFunc(f.roster.sorted(), func(m *member) bool { return m.state != Alive || m.farewell })
 	digest := f.rollDigest()
 	for _, m := range asked { // before a member can answer
-		a := &Answer{Member: m.Member, Boot: m.Boot, Address: m.node.addr.String()}
+		a := &Answer{Member: m.Member, Boot: m.Boot, Address: m.node.addr.String(), IsSelf: m.self}
 		r.answers = append(r.answers, a)
 		r.waits[m.Boot] = a
 	}

@@ -5,6 +5,7 @@ import (
 	"hash/fnv"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"fencepost/cluster/drift"
@@ -63,18 +64,16 @@ func (f *fleet) setSettings(msg *SetSettings) {
 
 // hasOtherDigest reports whether both members have told of their settings, and these are not exactly the same.
 func (f *fleet) hasOtherDigest(m *member) bool {
-	return f.meta.Settings != 0 && m.Settings != 0 && f.meta.Settings != m.Settings
+	isOther := func(ours, theirs uint64) bool { return ours != 0 && theirs != 0 && ours != theirs }
+	return isOther(f.meta.Settings, m.Settings) || isOther(f.meta.Alike, m.Alike)
 }
 
 // compareSettings asks a member for its settings if they are not the same.
 func (f *fleet) compareSettings(m *member) {
-	if !f.hasOtherDigest(m) {
-		m.differs = nil
-	}
-	isUnlike := f.meta.Alike != 0 && m.Alike != 0 && f.meta.Alike != m.Alike
 	theirs := digests{m.Settings, m.Alike}
 	switch {
-	case !f.hasOtherDigest(m) && !isUnlike:
+	case !f.hasOtherDigest(m):
+		m.differs = nil
 		m.asked = digests{}
 		m.alike = nil
 		if m.SharesFindings {
@@ -107,14 +106,27 @@ func (f *fleet) settingsArrived(m *member, rows [][]string) {
 		m.alike = f.alikeOfOlder(theirs)
 	}
 	f.findDifferences()
-	keys := maps.Clone(f.settings)
+	own := map[string]string{}
+	maps.Copy(own, f.settings)
+	for k, v := range f.alike {
+		_, isInFirstSet := own[k]
+		if other, isKnown := m.alike[k]; isKnown && !isInFirstSet {
+			own[k], theirs[k] = v, other
+		}
+	}
+	f.listDiffering(m, own, theirs)
+}
+
+// listDiffering is for SHOW FLEET and the log.
+func (f *fleet) listDiffering(m *member, own, theirs map[string]string) {
+	keys := maps.Clone(own)
 	maps.Copy(keys, theirs)
 	for _, k := range f.mayDiffer {
 		delete(keys, k)
 	}
 	m.differs = nil
 	for _, k := range slices.Sorted(maps.Keys(keys)) {
-		ours, here := f.settings[k]
+		ours, here := own[k]
 		other, there := theirs[k]
 		if here == there && ours == other {
 			continue
@@ -131,11 +143,22 @@ func (f *fleet) settingsArrived(m *member, rows [][]string) {
 	}
 }
 
-// alikeOfOlder returns the settings in which a member of version 0.4 differs from this one. The two sets write some values differently,
-// so the first one decides that.
+// alikeOfOlder makes a second set for a member of version 0.4. The two sets write some values differently, so where the first
+// sets agree, it gets this member's value.
 func (f *fleet) alikeOfOlder(theirs map[string]string) map[string]string {
-	alike := maps.Clone(theirs)
-	maps.DeleteFunc(alike, func(k, v string) bool { return v == f.settings[k] || slices.Contains(f.mayDiffer, k) })
+	alike := map[string]string{}
+	for k, own := range f.alike {
+		other, isTold := theirs[k]
+		shard, isPromotion := strings.CutSuffix(k, ".on_promotion")
+		switch {
+		case isTold && other == f.settings[k]:
+			alike[k] = own
+		case isTold:
+			alike[k] = other
+		case isPromotion && theirs[shard+".hosts"] != "": // That version leaves the default out.
+			alike[k] = "follow"
+		}
+	}
 	return alike
 }
 

@@ -8,9 +8,9 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
+	"fencepost/actors/admin/patrol"
 	"fencepost/cluster"
 	"fencepost/internal/config"
-	"fencepost/internal/guard"
 )
 
 // fleetConfig is the section [fleet] as package cluster takes it.
@@ -51,22 +51,24 @@ func (t *tree) spawnFleet(ctx actor.Context, cfg *config.Config) error {
 		return fmt.Errorf("fleet: %w", err)
 	}
 	ctx.Send(t.fleet, settingsToCompare(cfg))
-	guard.Loop(t.s.stopped, func() { t.s.tellLoad(t.fleet) })
 	return nil
 }
 
 const fleetName = "fleet"
 
-// tellLoad tells the fleet how busy this member is, until the process ends.
-func (s *Fencepost) tellLoad(fleet *actor.PID) {
-	every := time.NewTicker(time.Second)
+// tellFleet tells the fleet how busy this member is and what is wrong with it, until the process ends. One timer serves both, so that
+// an idle process wakes up only once.
+func (s *Fencepost) tellFleet() {
+	rounds := patrol.New(s)
+	every := time.NewTicker(patrol.Period)
 	defer every.Stop()
 	for {
 		select {
 		case <-s.stopped:
 			return
 		case <-every.C:
-			s.system.Root.Send(fleet, &cluster.SetLoad{Clients: uint32(s.clients.Load()), Servers: uint32(s.budgets.Used())})
+			s.system.Root.Send(s.Fleet(), &cluster.SetLoad{Clients: uint32(s.clients.Load()), Servers: uint32(s.budgets.Used())})
+			rounds.Round()
 		}
 	}
 }
@@ -95,8 +97,8 @@ func (s *Fencepost) describeFleet() cluster.Description {
 	}
 }
 
-// common are the settings that members of a fleet should have alike, by key.
-// Members compare a digest, so a further key may enter only where it is not at its default: an older member would report a difference.
+// common are the settings that version 0.4 compares, by key. It would report a difference for any further key, so those belong in
+// config.Alike. Only fleet_max_server_connections is here, because that version does not obey it.
 func common(cfg *config.Config) map[string]string {
 	all := map[string]string{}
 	for name, sh := range cfg.Shards {

@@ -1,11 +1,13 @@
 package supervisor
 
 import (
+	"errors"
 	"fmt"
 	"hash/maphash"
 	"net"
 	"net/netip"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
@@ -13,7 +15,9 @@ import (
 	"fencepost/actors/frontend/shared"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/guard"
+	"fencepost/internal/pgerr"
 	"fencepost/internal/seldom"
+	"fencepost/internal/senterrors"
 	"fencepost/internal/tlsconf"
 )
 
@@ -100,6 +104,9 @@ func (l *listener) accept(ln net.Listener, backlog int, list *[]eventloop.Accept
 }
 
 func (l *listener) acceptFailed(err error) {
+	if errors.Is(err, syscall.EMFILE) { // The client gets no answer at all, but the status page should tell of it.
+		l.s.sentErrors.Add(senterrors.Recipient{}, pgerr.TooManyFiles())
+	}
 	if _, due := l.acceptLine.Due(l.loop.Now()); due {
 		l.s.log.Error().Err(err).Msg("cannot accept: raise the limit of open files or lower max_client_conn")
 	}

@@ -36,6 +36,8 @@ type Console struct {
 	Killed  func(database string)
 	// HeardOfDDL is like Renewed for a DDLVerb.
 	HeardOfDDL func(args []string)
+	// Changed is called after each command that may have changed something. It is like Sampled.
+	Changed func()
 
 	ops      Operations
 	log      zerolog.Logger
@@ -231,6 +233,9 @@ func (x *execution) statement(s statement) error {
 		return pgerr.ConsoleDenied()
 	case do.admin:
 		x.logCommand(s.text)
+		if x.c.Changed != nil {
+			defer x.c.Changed()
+		}
 	}
 	if do.force {
 		s = s.cutForce()

@@ -78,6 +78,14 @@ func (*Sessions) holderState(f *Frontend) HolderState {
 	return Pinned
 }
 
+// AwaitsServerFor is for lane.Waits: how long the server has owed an answer to the client's request, or 0.
+func (f *Frontend) AwaitsServerFor() time.Duration {
+	if f.lease == nil || f.Route.Pool.Replication != nil || f.lease.Server.Answered() {
+		return 0
+	}
+	return f.Now().Sub(max(f.requested, mono.Time(f.lease.Usage.Began)))
+}
+
 func (s *Sessions) holders() (rows []HolderRow) {
 	now := s.place.Now()
 	for f := s.first; f != nil; f = f.next {

@@ -95,8 +95,8 @@ func (t table) add(key, value, member string) {
 func tabulate(members []Member) table {
 	t := table{}
 	for _, m := range members {
-		for key, value := range m.Settings {
-			t.add(key, value, m.Name)
+		for _, key := range slices.Sorted(maps.Keys(m.Settings)) {
+			t.add(key, m.Settings[key], m.Name)
 		}
 	}
 	t.splitList(Shards, members)
@@ -117,7 +117,7 @@ func (t table) splitList(list string, members []Member) {
 			}
 		}
 	}
-	for name := range owners {
+	for _, name := range slices.Sorted(maps.Keys(owners)) {
 		for _, member := range listers {
 			value := Absent
 			if slices.Contains(owners[name], member) {
@@ -132,8 +132,9 @@ func (t table) splitList(list string, members []Member) {
 // scaling would hide a difference for ever.
 func (d Difference) hasMovedFrom(earlier Difference) bool {
 	before := earlier.byMember()
-	for member, text := range d.byMember() {
-		if was, isKnown := before[member]; isKnown && was != text {
+	now := d.byMember()
+	for _, member := range slices.Sorted(maps.Keys(now)) {
+		if was, isKnown := before[member]; isKnown && was != now[member] {
 			return true
 		}
 	}

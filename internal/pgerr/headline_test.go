@@ -66,3 +66,5 @@ func TestEveryErrorChangesTheHeadline(t *testing.T) {
 		}
 	}
 }
+
+func (*quietProcess) LoginTrials() *survey.LoginTrials { return nil }

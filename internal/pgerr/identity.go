@@ -5,7 +5,7 @@ import "fmt"
 // NotRestored ends a session whose role or settings the server has refused on another connection. It keeps the server's SQLSTATE.
 // role is the name of the session's role, or empty.
 func NotRestored(refusal *Error, role string) *Error {
-	e := &Error{Severity: SeverityFatal, Code: refusal.Code,
+	e := &Error{Severity: SeverityFatal, Code: refusal.Code, quotesServer: true,
 		Message: "cannot restore the session's role and settings on a server connection: " + refusal.Message,
 		Detail:  refusal.Detail,
 		Hint:    "A privilege may have been revoked, or a role dropped, since the session set them. The request was not sent. Reconnect."}

@@ -67,6 +67,7 @@ type Error struct {
 	unsupportedMethod bool // see IsUnsupportedServerMethod
 	isRequested       bool // see IsRequested
 	isFromServer      bool // see FromServer
+	quotesServer      bool // Message contains a server's
 }
 
 // Error returns severity, message, detail and SQLSTATE in one line, for logs.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"fencepost/internal/pgerr"
@@ -43,6 +44,8 @@ type Entry struct {
 	FullText string
 	// Advice says what to do. It may be empty.
 	Advice string
+	// MayQuoteData says that Kind, Message and Advice must not be sent to other members.
+	MayQuoteData bool
 }
 
 // Recent are the errors of the last Window, the oldest first. A list with Capacity entries may lack older ones.
@@ -62,6 +65,7 @@ type Log struct {
 	// The rings are separate so that a port scanner cannot displace the errors of an outage.
 	failures, routine ring
 	totals            totals
+	added             atomic.Uint64
 }
 
 // Add notes that a client is sent e. A nil Log drops it.
@@ -71,6 +75,7 @@ func (l *Log) Add(to Recipient, e *pgerr.Error) {
 	}
 	isFailure := e.IsFailure(to.Shard != "")
 	entry := newEntry(to, e, isFailure)
+	entry.MayQuoteData = e.Native().MayQuoteData()
 	l.count(to, entry.Kind)
 	l.add(entry, isFailure)
 }
@@ -105,6 +110,7 @@ func (l *Log) AddBroken(to Recipient, shape, code, message string) {
 func (l *Log) add(entry Entry, isFailure bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.added.Add(1)
 	entry.At = time.Now()
 	if isFailure {
 		l.failures.add(entry)
@@ -112,6 +118,9 @@ func (l *Log) add(entry Entry, isFailure bool) {
 		l.routine.add(entry)
 	}
 }
+
+// Added grows with each new entry.
+func (l *Log) Added() uint64 { return l.added.Load() }
 
 // Recent returns a copy.
 func (l *Log) Recent() Recent {

@@ -61,7 +61,7 @@ var order = [][]string{
 	{"actors/admin/locks", "actors/admin/prose", "actors/admin/ask"},
 	{"actors/admin/orders", "actors/admin/survey"},
 	{"actors/admin/diagnosis"},
-	{"actors/admin/show"},
+	{"actors/admin/show", "actors/admin/patrol"},
 	{"actors/admin"},
 	{"actors/admin/web/page"},
 	{"actors/admin/web"},

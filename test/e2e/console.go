@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -32,12 +33,14 @@ func Mentions(t testing.TB, what, text string, parts ...string) {
 	}
 }
 
-// LeadsWith waits until the plain status page begins with a text, and returns the page.
+var membersOfFinding = regexp.MustCompile(`^On [^:\n]+: `)
+
+// LeadsWith waits until the plain status page begins with a text, after the names of members if it has any, and returns the page.
 func LeadsWith(t *testing.T, f *product.Fencepost, headline string) (page string) {
 	t.Helper()
 	Await(t, "the status begins with "+headline, func() bool {
 		page, _ = f.Get(t.Context(), "/")
-		return strings.HasPrefix(page, headline)
+		return strings.HasPrefix(membersOfFinding.ReplaceAllString(page, ""), headline)
 	})
 	RecordIncident(t, f)
 	return page

@@ -14,8 +14,9 @@ type ShardRef struct {
 	PID  *actor.PID
 	// Reach is as of the moment when the shards were listed.
 	Reach       shard.Reach
-	IsStatic    bool     // it tracks no primary
-	FormerNames []string // of the shards whose place it has taken in reloads, unless they are in use again
+	View        *shard.View // likewise
+	IsStatic    bool        // it tracks no primary
+	FormerNames []string    // of the shards whose place it has taken in reloads, unless they are in use again
 }
 
 // FindShard finds a shard by its name.

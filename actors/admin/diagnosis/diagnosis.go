@@ -25,27 +25,47 @@ type Shard struct {
 	Explanation []prose.Topic
 }
 
-// Diagnose runs all checks. Their order matters, because a later check may leave out what an earlier finding explains.
+// Diagnose returns the findings of this member together with those that the others have sent.
 func Diagnose(s *survey.Survey) *Diagnosis {
+	others := readOthers(s)
+	found := mergeFleet(s, checkMember(s, others), others)
+	var shards []Shard
+	for i := range s.Shards {
+		shard := &s.Shards[i]
+		shards = append(shards, Shard{Shard: shard, Hosts: hostsInBrief(shard.Row), Explanation: explain(shard, s)})
+	}
+	slices.SortStableFunc(shards, func(a, b Shard) int { return found.rank(a.Name) - found.rank(b.Name) })
+	return &Diagnosis{Findings: found, Console: found.firstConsole(s), Shards: shards}
+}
+
+// checkMember runs all checks of this member. Their order matters, because a later check may leave out what an earlier finding explains.
+func checkMember(s *survey.Survey, others []member) findings {
 	var found findings
 	found.checkProcess(s)
 	found.checkRefusedFiles(s)
 	found.checkNeedRestart(s)
 	found.checkFleet(s.Fleet, s.At)
+	if s.Fleet != nil {
+		found.checkJoining(s.Fleet)
+		found.checkSettings(s.Fleet, s.At)
+	}
 	full := crowds(s)
-	var shards []Shard
 	for i := range s.Shards {
 		shard := &s.Shards[i]
+		if shard.Row != nil && found.noteSwitchover(shard, s) {
+			continue
+		}
 		found.checkShard(shard, s)
 		found.checkPools(shard.Name, s, full)
 		found.blameSlowPrimary(shard)
-		shards = append(shards, Shard{Shard: shard, Hosts: hostsInBrief(shard.Row), Explanation: explain(shard, s)})
 	}
 	found.checkErrors(s.Errors, s.Shards, s.At)
 	found.tellWritesIfCutOff(s.Shards)
+	found.compareLogins(s, others)
+	found.noteMembers(s.Fleet)
 	found.sort()
-	slices.SortStableFunc(shards, func(a, b Shard) int { return found.rank(a.Name) - found.rank(b.Name) })
-	return &Diagnosis{Findings: found, Console: howToReachConsole(s.Console), Shards: shards}
+	found.dropRepeats()
+	return found
 }
 
 // Headline is that of the most urgent finding, or says that there is none.

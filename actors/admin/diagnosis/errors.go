@@ -133,6 +133,16 @@ func (all *findings) addErrors(urgency Urgency, s *errorSeries, now time.Time) {
 	}
 	f := all.add(urgency, AboutPools, e.Shard, fmt.Sprintf("%s %s: %s", s.recipients(), verb, strings.TrimSuffix(e.Message, ".")))
 	f.clients = s.current
+	f.isOfErrors = true
+	f.Kind = "error " + e.Kind
+	if e.MayQuoteData {
+		f.Kind = "error " + e.Code
+	}
+	if urgency != Past && e.Shard != "" && pgerr.MayBeFailedLogin(e.Code) {
+		f.login = survey.Login{Shard: e.Shard, Database: e.Database, User: e.User}
+		f.loginError = e.Message
+	}
+	f.refusesClients = e.Shard == "" && (e.Code == pgerr.InvalidPassword || e.Code == pgerr.InvalidAuthorization)
 	f.fact("%s", s.howOften(now))
 	if e.FullText != "" {
 		f.Statements = []string{"The whole error: " + e.FullText}

@@ -35,6 +35,9 @@ func (d shardDiagnosis) failover(stories []story.Story) role.Host {
 	if !isMissing && !hasCausedErrors {
 		return ""
 	}
+	if !hasCausedErrors && d.noteSwitchedOver(last) {
+		return old.Host
+	}
 	f := d.add(Past, "has failed over to "+last.To.Host)
 	f.failover = last
 	f.fact("%s at %s. %s", prose.Title(*last), prose.UTC(last.Elected), prose.Summary(*last))

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"fencepost/actors/admin/survey"
 	"fencepost/actors/lane"
 	"fencepost/actors/shard/story"
 )
@@ -12,6 +13,11 @@ import (
 // Finding is one thing that is wrong, and what to do about it. The status page, its plain text and SHOW EXPLANATIONS all begin
 // with the same findings. See docs/dev/decisions/0077-findings-and-lost-commits.md.
 type Finding struct {
+	// Kind is equal for the same finding at several members, although their figures differ. It begins as the headline, so a check
+	// must set it if that has a count or a duration.
+	Kind string
+	// Members are those that have the finding, and that the headline names. It is empty without a fleet, and for what concerns all of it.
+	Members []string
 	Urgency Urgency
 	// Shard is the shard's name, or "" if the finding is about the whole process.
 	Shard   string
@@ -36,9 +42,21 @@ type Finding struct {
 	failover *story.Story
 	// isShutdown is set if this is why clients are told to connect elsewhere.
 	isShutdown bool
+	// isSeenByAll is set if every member finds this by itself, so that it need not travel.
+	isSeenByAll bool
+	// isOfErrors is set if it only reports the errors that clients have got.
+	isOfErrors bool
+	// refusesClients is set if those errors are Fencepost's own refusals of logins.
+	refusesClients bool
+	// login is the one whose failure, with loginError, may be the cause. localCause is set once it is known to work at other members.
+	login      survey.Login
+	loginError string
+	localCause string
+	// console says how to reach the console of the member that has sent the finding.
+	console string
 }
 
-// Urgency orders findings. The lowest value comes first.
+// Urgency orders findings. The lowest value comes first. The values travel between members, so released ones must stay.
 type Urgency int
 
 // The urgencies.
@@ -48,9 +66,11 @@ const (
 	LostRoute                     // likewise those about a shard whose primary works for other members
 	Outage                        // writes fail, or can go to the wrong server
 	ClientsWait                   // clients wait, or are refused
+	Unsafe                        // clients are served, but the next failover can go wrong
 	RepeatedErrors                // clients keep getting an error that may be their own fault
 	Degraded                      // clients are served
 	Past                          // clients were refused a moment ago
+	Planned                       // nothing is wrong
 )
 
 // Severity is how alarming something is. Each view has one colour for each severity.
@@ -59,17 +79,24 @@ type Severity string
 // The severities.
 const (
 	OK       Severity = "ok"
+	Notice   Severity = "notice"
 	Warning  Severity = "warning"
 	Critical Severity = "critical"
 )
 
 // Severity is never OK.
 func (f *Finding) Severity() Severity {
+	if f.Urgency >= Planned {
+		return Notice
+	}
 	if f.Urgency <= Outage {
 		return Critical
 	}
 	return Warning
 }
+
+// IsProblem is false for a notice, which has no steps.
+func (f *Finding) IsProblem() bool { return f.Severity() != Notice }
 
 // Subject is the part of the status page that has the figures for a finding.
 type Subject string
@@ -95,7 +122,7 @@ type findings []*Finding
 
 // add appends a finding, to which the caller adds facts and steps.
 func (all *findings) add(urgency Urgency, subject Subject, shard, headline string) *Finding {
-	f := &Finding{Urgency: urgency, Subject: subject, Shard: shard, Headline: headline}
+	f := &Finding{Kind: headline, Urgency: urgency, Subject: subject, Shard: shard, Headline: headline}
 	*all = append(*all, f)
 	return f
 }

@@ -41,6 +41,8 @@ func (all *findings) checkFleet(d *cluster.Description, now time.Time) {
 	}
 	size := d.Alive + missing
 	f := all.add(Degraded, AboutFleet, "", fmt.Sprintf("The fleet has %d of %d members", d.Alive, size))
+	f.Kind = missingMembers
+	f.isSeenByAll = true
 	f.Facts = facts[:min(len(facts), maxProblems)]
 	switch {
 	case missing >= d.Alive:

@@ -28,6 +28,9 @@ func (d shardDiagnosis) noPrimary() {
 		f.step("Promote nothing until you have checked from another machine: the primary may be working for the other members.")
 	case running != nil:
 		f.step("Promote nothing until you have checked %s and read its log. It is running, and may be the primary.", running.Host)
+	case len(d.reachedBy) > 0:
+		f.fact("The primary has answered %s within the last few seconds.", listNames(d.reachedBy))
+		f.step("Promote nothing. Check the network from this machine to the primary, and that the shard's hosts setting lists it.")
 	case d.SignOfLife != "":
 		f.fact("The primary seems to be running: %s.", d.SignOfLife)
 		f.step("Promote nothing. Check the network from this machine to the primary, and that the shard's hosts setting lists it.")

@@ -134,6 +134,7 @@ func (all *findings) addStall(p *survey.Pool) {
 	switch {
 	case p.Stall.LoginError == nil && hasSlowLogins(p):
 		f := all.addQueue(p, clientsWait+" because logins to the server are slow")
+		f.blameLoginOf(p, noAnswer)
 		f.fact("The pool has %d of %d connections open, and %s under way; the oldest began %s ago.",
 			p.Open(), p.Spec.Size, prose.Count(p.Servers[pool.Dialling], "login"), prose.Duration(p.Stall.SlowestLogin))
 		f.step("If this lasts, check the server's load, the network to it, and what its logins depend on, such as DNS or LDAP. A bigger pool does not help.")
@@ -146,6 +147,10 @@ func (all *findings) addStall(p *survey.Pool) {
 		f.step("See who holds the server connections: SHOW HOLDERS, or the tab Holders of fencepost top.")
 	default:
 		f := all.addQueue(p, clientsWait+" for a server connection: "+prose.Printable(e.Message))
+		f.Kind = clientsWait + " with " + e.Code
+		if p.Stall.LoginError != nil {
+			f.blameLoginOf(p, e.Message)
+		}
 		f.fact("The pool has %d of %d connections open.", p.Open(), p.Spec.Size)
 		if e.Code == pgerr.CannotConnectNow && e.Detail != "" { // Such a detail is about the servers, so anybody may see it.
 			f.fact("Reason: %s", prose.Printable(e.Detail))

@@ -20,6 +20,7 @@ func (all *findings) checkProcess(s *survey.Survey) {
 	if s.IsDraining {
 		f := all.add(ClientsWait, AboutHolders, "", "This process is draining")
 		f.isShutdown = true
+		f.isSeenByAll = true
 		f.step("Wait for it to end, which can take drain_linger and drain_timeout. On its Unix socket, SHOW CLIENTS lists who is still connected.")
 	}
 	if s.IsSuspended {
@@ -29,8 +30,8 @@ func (all *findings) checkProcess(s *survey.Survey) {
 }
 
 // howToReachConsole gives the psql command. It names none of admin_users, because the status page may need no password.
-func howToReachConsole(c survey.Console) string {
-	const opening = "To open the admin console, run this on Fencepost's machine"
+func howToReachConsole(c survey.Console, whichAndWhere string) string {
+	opening := "To open " + whichAndWhere
 	if c.SocketDir != "" {
 		return fmt.Sprintf("%s, as the system user that runs Fencepost: psql -h %s -p %d -U fencepost fencepost", opening, c.SocketDir, c.Port)
 	}

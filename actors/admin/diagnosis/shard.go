@@ -28,6 +28,8 @@ type shardDiagnosis struct {
 	now    time.Time
 	// isCutOff is set if this member hears too little of its fleet to know that a server is down.
 	isCutOff bool
+	// reachedBy are the other members that have just had an answer from the primary.
+	reachedBy []string
 }
 
 // checkShard adds the findings of a shard. It runs after checkFleet.
@@ -40,10 +42,12 @@ func (all *findings) checkShard(described *survey.Shard, s *survey.Survey) {
 	}
 	d := shardDiagnosis{Row: described.Row, found: all, now: s.At, survey: s}
 	d.isCutOff = slices.ContainsFunc(*all, func(f *Finding) bool { return f.Urgency == CutOff })
+	d.reachedBy, _ = primaryOfOthers(s, described)
 	d.lostCommits()
 	before := len(*all)
 	d.primary()
 	d.lostRoute()
+	blamePrimary((*all)[before:], described, s)
 	stopsClients := d.View.Elected == "" || !d.View.Unanswered.IsZero()
 	if stopsClients && len(*all) > before {
 		(*all)[len(*all)-1].stopsShard = true
@@ -53,7 +57,9 @@ func (all *findings) checkShard(described *survey.Shard, s *survey.Survey) {
 	for i := range d.Hosts {
 		d.farBehind(&d.Hosts[i])
 		if d.Hosts[i].Host != oldPrimary {
+			before = len(*all)
 			d.silentHost(&d.Hosts[i])
+			blameHost((*all)[before:], d.Name, &d.Hosts[i])
 		}
 	}
 }
@@ -122,6 +128,7 @@ func (d shardDiagnosis) lostRoute() {
 	}
 	writer := detour.Writers[0].Name
 	f := d.add(LostRoute, "has a primary that works for member "+writer+", but not for this one")
+	f.Kind = "lost route"
 	f.fact("This member refuses the logins that need that primary, so that they try another member.")
 	if d.survey.Readiness.Unready {
 		f.fact("Its /readyz returns 503.")
@@ -211,6 +218,7 @@ func (d shardDiagnosis) remainingHints() {
 		for i := range d.Hosts {
 			if trouble, step := probeTrouble(&d.Hosts[i]); step == hint {
 				f.Headline += ", because " + trouble
+				blameHost(findings{f}, d.Name, &d.Hosts[i])
 			}
 		}
 	}

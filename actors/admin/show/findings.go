@@ -31,13 +31,17 @@ func Explanations(d *diagnosis.Diagnosis) *Table {
 }
 
 func findingTopics(found []*diagnosis.Finding, console string) (topics []prose.Topic) {
-	if len(found) == 0 {
-		return []prose.Topic{{Name: "What to do", Sentences: []string{"Nothing."}}}
-	}
 	for _, f := range found {
+		if !f.IsProblem() {
+			topics = append(topics, prose.Topic{Name: "Note", Sentences: slices.Concat([]string{f.Headline + "."}, f.Facts)})
+			continue
+		}
 		topics = append(topics,
 			prose.Topic{Name: "What is wrong", Sentences: slices.Concat([]string{f.Headline + "."}, f.Facts, f.Statements)},
 			prose.Topic{Name: "What to do", Sentences: f.Steps})
+	}
+	if !slices.ContainsFunc(found, (*diagnosis.Finding).IsProblem) {
+		return append(topics, prose.Topic{Name: "What to do", Sentences: []string{"Nothing."}})
 	}
 	return append(topics, prose.Topic{Name: "Admin console", Sentences: []string{console}})
 }

@@ -43,6 +43,8 @@ type Process interface {
 	Catalogs() *watch.Registry
 	// LockChecks query servers for who blocks whom. With nil, no server is queried.
 	LockChecks() *LockChecks
+	// LoginTrials compare logins with those of the other members. It may be nil without a fleet.
+	LoginTrials() *LoginTrials
 	// Logins is what there is to say of passwords and certificates; a copy.
 	Logins() Logins
 	// Failovers is what became of clients that lost their server connections; a copy.

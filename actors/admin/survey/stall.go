@@ -24,7 +24,7 @@ type Stall struct {
 // Refusal is a pgerr.Error as plain data.
 type Refusal struct {
 	Code, Message, Detail, Advice string
-	IsPoolFull                    bool
+	IsPoolFull, MayQuoteData      bool
 }
 
 func newStall(s *lane.Stall) Stall {
@@ -36,7 +36,7 @@ func newRefusal(e *pgerr.Error) *Refusal {
 	if e == nil {
 		return nil
 	}
-	return &Refusal{Code: e.Code, Message: e.Message, Detail: e.Detail, Advice: e.Advice(), IsPoolFull: e.PoolFull()}
+	return &Refusal{Code: e.Code, Message: e.Message, Detail: e.Detail, Advice: e.Advice(), IsPoolFull: e.PoolFull(), MayQuoteData: e.MayQuoteData()}
 }
 
 // IsStopped reports whether the pool makes its clients wait no matter who holds its connections.

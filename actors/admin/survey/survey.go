@@ -36,6 +36,7 @@ type Survey struct {
 	// DividesDBLimit says that fleet_max_db_connections is set.
 	DividesDBLimit bool
 	Readiness      readiness.Verdict
+	Trials         []Trial
 
 	Shards []Shard // by name
 	Pools  []*Pool // by database and user
@@ -55,7 +56,12 @@ type Console struct {
 
 // Take asks all actors, and waits until ctx ends at most. An actor that is silent costs only its part.
 // If a statement or a queue has lasted for long, its server is queried for locks.
-func Take(ctx context.Context, ops Process) *Survey {
+func Take(ctx context.Context, ops Process) *Survey { return take(ctx, ops, true) }
+
+// TakeLightly is Take without the holders, unless a pool's clients wait for them. It then visits no session and queries no server.
+func TakeLightly(ctx context.Context, ops Process) *Survey { return take(ctx, ops, false) }
+
+func take(ctx context.Context, ops Process, wantsHolders bool) *Survey {
 	settings := ops.Config()
 	s := &Survey{At: time.Now(), Console: findConsole(ops), DividesDBLimit: DividesDBLimit(settings)}
 	shards := ask.Shards(ops, ops.Shards()...)
@@ -68,7 +74,9 @@ func Take(ctx context.Context, ops Process) *Survey {
 		s.LoopsError = err.Error()
 	} else {
 		s.IsSuspended = isSuspended(ctx, ops)
-		s.addHolders(ctx, ops, (*Pool).StallsClients)
+		if wantsHolders || len(s.crowdedDatabases((*Pool).StallsClients)) > 0 {
+			s.addHolders(ctx, ops, (*Pool).StallsClients)
+		}
 	}
 	fleet.Wait()
 
@@ -77,6 +85,7 @@ func Take(ctx context.Context, ops Process) *Survey {
 		s.Shards = append(s.Shards, newShard(d, settings.Shards[d.Name], queues[d.Name]))
 	}
 	s.IsDraining = ops.Draining()
+	s.Trials = ops.LoginTrials().results()
 	s.Readiness = ops.Readiness()
 	s.RefusedFiles = ops.RefusedFiles()
 	s.NeedRestart = settings.NeedRestart

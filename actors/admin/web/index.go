@@ -43,13 +43,15 @@ func PlainText(d *diagnosis.Diagnosis, version string) string {
 		for _, fact := range slices.Concat(f.Facts, f.Statements) {
 			lines = append(lines, "  "+fact)
 		}
-		lines = append(lines, "  What to do:")
+		if f.IsProblem() {
+			lines = append(lines, "  What to do:")
+		}
 		for i, step := range f.Steps {
 			lines = append(lines, fmt.Sprintf("  %d. %s", i+1, step))
 		}
 		lines = append(lines, "")
 	}
-	if len(d.Findings) > 0 {
+	if slices.ContainsFunc(d.Findings, (*diagnosis.Finding).IsProblem) {
 		lines = append(lines, d.Console, "")
 	}
 	for i := range lines { // A name with a line break must not be able to add a line of advice.

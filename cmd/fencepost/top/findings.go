@@ -12,6 +12,7 @@ import (
 
 var styleOfSeverity = map[diagnosis.Severity]tcell.Style{
 	diagnosis.OK:       plain.Foreground(color.Green),
+	diagnosis.Notice:   strong,
 	diagnosis.Warning:  strong.Foreground(color.Olive),
 	diagnosis.Critical: strong.Foreground(color.Red).Reverse(true),
 }

@@ -85,6 +85,10 @@ func TestLostCommitsInAFleet(t *testing.T) {
 	const headline = "Shard main may have lost commits in a failover"
 	LeadsWith(t, witness.Fencepost, headline)
 	Must(t, absent.Start(ctx))
+	Await(t, "the member that was absent knows of the loss itself", func() bool {
+		page, _ := absent.Get(t.Context(), "/")
+		return strings.HasPrefix(page, "On m1 and m2: "+headline)
+	})
 	page := LeadsWith(t, absent.Fencepost, headline)
 
 	Await(t, "the loss is stored", func() bool {

@@ -102,7 +102,7 @@ func (l limited) count(server *fleet.Server) *census {
 
 func (c *census) sample(ctx context.Context, conn *pgx.Conn) {
 	const query = `SELECT array_agg(application_name) FILTER (WHERE NOT own), count(*) FILTER (WHERE own)
-		FROM (SELECT application_name, usename <> $1 OR application_name IN ('fencepost catalog', 'fencepost locks', 'fencepost cancel') AS own
+		FROM (SELECT application_name, usename <> $1 OR application_name IN ('fencepost catalog', 'fencepost locks', 'fencepost login trial', 'fencepost cancel') AS own
 			FROM pg_stat_activity WHERE backend_type = 'client backend' AND usename <> current_user) a`
 	var names []string
 	var own int

@@ -74,7 +74,7 @@ func TestTimedLostRoute(t *testing.T) {
 	Same(t, "pgx's member", servedBy(t, both), neighbour.Addr)
 	Same(t, "a reader's member", servedBy(t, both+"&fencepost.target=prefer-standby"), cut.Addr)
 	Mentions(t, "the refusal", servedBy(t, urlOf("session", cut)), `has lost the primary of shard "main"`, "57P03")
-	Mentions(t, "the status", LeadsWith(t, cut.Fencepost, "Shard main has a primary that works for member m2"), "Promote nothing", "503")
+	Mentions(t, "the status", LeadsWith(t, cut.Fencepost, "Logins to "+l.Servers[0].Front+" of shard main fail for a reason at that member"), "Promote nothing", "503")
 	Mentions(t, "the log", cut.Log(), sentOn)
 	metrics, err := cut.Get(t.Context(), "/metrics")
 	Must(t, err)

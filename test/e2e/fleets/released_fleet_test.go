@@ -11,6 +11,7 @@ import (
 
 	"fencepost/actors/frontend/cancelkey"
 	"fencepost/soak/fleet"
+	"fencepost/soak/rig/fetch"
 	"fencepost/soak/rig/product"
 	. "fencepost/test/e2e"
 )
@@ -34,7 +35,12 @@ func sharesAFleet(t *testing.T, release string) {
 	links := []string{t.TempDir() + "/fencepost", t.TempDir() + "/fencepost"}
 	Must(t, errors.Join(os.Symlink(today, links[0]), os.Symlink(old, links[1])))
 	l := StartFleet(t, fleet.Config{Programs: links, State: true,
-		Change: func(_ int, s product.Settings) { s["fencepost"]["event_loop"] = "epoll" }}) // the first release has no io_uring
+		Change: func(_ int, s product.Settings) {
+			s["fencepost"]["event_loop"] = "epoll" // the first release has no io_uring
+			if release == fetch.LastRelease {      // It compares this setting only if it is not at its default.
+				Must(t, s.Add("[shards.main]\non_promotion = 'hold'"))
+			}
+		}})
 	calm := func() {
 		t.Helper()
 		for _, m := range l.Members {

@@ -11,6 +11,9 @@ import (
 func (s *Status) Sections() []string {
 	var wanted, sections []string
 	for _, f := range s.Findings {
+		if !f.IsProblem() {
+			continue
+		}
 		wanted = append(wanted, string(f.Subject))
 		if f.Subject == diagnosis.AboutHolders {
 			wanted = append(wanted, string(diagnosis.AboutPools))
@@ -30,5 +33,5 @@ func (s *Status) Sections() []string {
 
 // tone is the class that gives a severity its colour.
 func tone(severity diagnosis.Severity) story.Tone {
-	return map[diagnosis.Severity]story.Tone{diagnosis.Critical: story.Away, diagnosis.Warning: story.Doubted}[severity]
+	return map[diagnosis.Severity]story.Tone{diagnosis.Critical: story.Away, diagnosis.Warning: story.Doubted, diagnosis.Notice: story.Reads}[severity]
 }

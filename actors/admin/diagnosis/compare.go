@@ -1,0 +1,204 @@
+package diagnosis
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"fencepost/actors/admin/prose"
+	"fencepost/actors/admin/survey"
+	"fencepost/actors/monitor"
+	"fencepost/actors/shard"
+	"fencepost/cluster"
+	"fencepost/cluster/drift"
+	"fencepost/internal/role"
+)
+
+// This file compares this member with the others. If it fails where they are known to work, the cause is here.
+
+// reportDelay is how much older than evidence_ttl another member's check of its primary may be, since it is not sent each time.
+const reportDelay = 2 * time.Second
+
+// primaryOfOthers returns the other members that have just had an answer from the shard's primary, and its address.
+func primaryOfOthers(s *survey.Survey, sh *survey.Shard) (members []string, primary role.Host) {
+	if s.Fleet == nil {
+		return nil, ""
+	}
+	for i := range s.Fleet.Evidence {
+		r := &s.Fleet.Evidence[i]
+		isOfItsPrimary := r.Shard == sh.Name && r.Elected && r.Observation.Verdict.OutOfRecovery()
+		isOfOther := isOfItsPrimary && !r.Self && r.Member != ownName(s.Fleet)
+		if isOfOther && r.Age < sh.EvidenceTTL+reportDelay {
+			members = append(members, r.Member)
+			primary = r.Host
+		}
+	}
+	return slices.Compact(members), primary
+}
+
+// failsLogin reports whether the host's monitor has no working connection, for another reason than that the server starts or stops.
+func failsLogin(h *shard.HostRow) bool {
+	hasFailed := h.MonitorErr != "" || h.Late
+	return hasFailed && h.Monitor != monitor.Starting && h.Monitor != monitor.Senseless
+}
+
+const noAnswer = "no answer in time"
+
+func (f *Finding) blameLoginOf(p *survey.Pool, loginError string) {
+	f.login = survey.Login{Shard: f.Shard, Database: p.Key.Database, User: p.Key.ServerUser}
+	f.loginError = loginError
+}
+
+// blameHost notes on findings that they may come from a failed login to this host.
+func blameHost(found findings, shardName string, h *shard.HostRow) {
+	if !failsLogin(h) {
+		return
+	}
+	for _, f := range found {
+		f.login = survey.Login{Shard: shardName, Host: cmp.Or(h.Name, string(h.Host))}
+		f.loginError = cmp.Or(h.MonitorErr, noAnswer)
+	}
+}
+
+// blamePrimary is blameHost for the findings about a primary that works for other members. A hold, a pause and a second writer need
+// their own steps, whoever can log in.
+func blamePrimary(found findings, sh *survey.Shard, s *survey.Survey) {
+	r := sh.Row
+	needsDecision := r.Held.Candidate != "" || withheldPrimary(r) != "" || len(Writers(r)) > 1
+	if len(found) == 0 || needsDecision {
+		return
+	}
+	_, primary := primaryOfOthers(s, sh)
+	at := slices.IndexFunc(r.Hosts, func(h shard.HostRow) bool { return h.Host == primary })
+	if at < 0 && primary != "" { // Its name may have no address here, or another one.
+		at = slices.IndexFunc(r.Hosts, func(h shard.HostRow) bool { return failsLogin(&h) })
+	}
+	if at >= 0 {
+		blameHost(found, sh.Name, &r.Hosts[at])
+	}
+}
+
+// compareLogins applies the trials to the findings about failed logins. It runs after all other checks.
+func (all *findings) compareLogins(s *survey.Survey, others []member) {
+	for _, f := range *all {
+		if f.refusesClients && len(others) > 0 && !slices.ContainsFunc(others, func(m member) bool { return m.has(f) }) {
+			// Only the client knows its password, so no trial can tell.
+			f.Steps = slices.Insert(f.Steps, 0, "No other member reports this. If the same clients can log in there, compare the user's password, "+
+				"auth_file and auth_hba_file of this member with theirs, and run RELOAD on this process's admin console.")
+		}
+		at := slices.IndexFunc(s.Shards, func(sh survey.Shard) bool { return sh.Name == f.login.Shard && sh.Row != nil })
+		if at < 0 {
+			continue
+		}
+		sh := &s.Shards[at]
+		if f.login.Database != "" {
+			f.login.Host = nameOfPrimary(sh.Row)
+		}
+		var trial survey.Trial
+		if i := slices.IndexFunc(s.Trials, func(t survey.Trial) bool { return t.Login == f.login }); i >= 0 {
+			trial = s.Trials[i]
+			f.loginError = cmp.Or(trial.Error, f.loginError)
+		}
+		// A member that has met the same trouble since the trial is no longer a witness.
+		working := slices.DeleteFunc(slices.Clone(trial.WorksAt), func(name string) bool {
+			return slices.ContainsFunc(others, func(m member) bool { return m.name == name && m.has(f) })
+		})
+		switch {
+		case len(working) > 0 && strings.Contains(f.loginError, "x509") && differInTLSMode(s.Fleet):
+			f.fact("The login works from %s, but the members differ in server_tls_sslmode, so the certificate may not be checked there.", listNames(working))
+		case len(working) > 0:
+			f.blameMember(sh, fmt.Sprintf("The same login was tried from %s, and works there.", listNames(working)))
+		case s.Fleet != nil && strings.Contains(f.loginError, outOfFiles): // Such a member cannot ask for a trial.
+			f.blameMember(sh, "It has no file descriptor left for a connection.")
+		case len(trial.FailsAt) > 0 && f.login.Database == "": // For a pool, the others may merely lack a client's password.
+			f.fact("A new login fails from %s too, so the cause is not at this member alone. Connections that are already open can still work, "+
+				"so do not restart the other members.", listNames(trial.FailsAt))
+		}
+	}
+}
+
+func differInTLSMode(fleet *cluster.Description) bool {
+	return fleet != nil && slices.ContainsFunc(fleet.Differences, func(d drift.Difference) bool { return d.Setting() == "server_tls_sslmode" })
+}
+
+// nameOfPrimary is as the settings have it, or "" if the shard tracks none.
+func nameOfPrimary(r *shard.Row) string {
+	for i := range r.Hosts {
+		if r.Hosts[i].Elected {
+			return r.Hosts[i].Name
+		}
+	}
+	return ""
+}
+
+// blameMember replaces the steps, which were written for a server that fails everybody.
+func (f *Finding) blameMember(sh *survey.Shard, proof string) {
+	host := cmp.Or(f.login.Host, sh.Row.View.Elected)
+	cause := localCauseOf(f.loginError)
+	f.Headline = fmt.Sprintf("Logins to %s of shard %s fail for a reason at this member: %s", host, sh.Name, cause.name)
+	f.Facts = slices.DeleteFunc(f.Facts, func(fact string) bool { return fact == furthestAhead(sh.Row) })
+	f.Facts = slices.Insert(f.Facts, 0, "The cause is at this member, not at the server. "+proof)
+	if !strings.Contains(strings.Join(f.Facts, " "), f.loginError) {
+		f.Facts = slices.Insert(f.Facts, 1, "Its error: "+strings.TrimSuffix(prose.Printable(f.loginError), ".")+".")
+	}
+	f.Steps = []string{cause.step, "Promote nothing, and do not restart the server."}
+	if f.Urgency <= ClientsWait {
+		f.step("If the repair takes long, take this member out of the load balancer and stop it, so that its clients move to the others.")
+	}
+	f.localCause = cause.name
+}
+
+// dropRepeats keeps the most urgent of the findings that compareLogins has traced to one cause. They must be sorted.
+func (all *findings) dropRepeats() {
+	isTold := map[string]bool{}
+	*all = slices.DeleteFunc(*all, func(f *Finding) bool {
+		isRepeat := f.localCause != "" && isTold[f.Headline]
+		isTold[f.Headline] = true
+		return isRepeat
+	})
+}
+
+// localCause is what can be wrong at one member alone.
+type localCause struct {
+	// signs are parts of the error in lower case. Errors of the network and of TLS have no code.
+	signs      []string
+	name, step string
+}
+
+const outOfFiles = "too many open files"
+
+var networkPath = localCause{[]string{"connection re", "timeout", "no route", "unreachable", " eof"}, "its network path",
+	"Check the route, the firewall and any proxy between this machine and the server, and the address that the server's name has there. " +
+		"pg_isready on this machine tests that."}
+
+// localCauses are tried in order, because an error of the network can mention TLS, and one of DNS a timeout.
+var localCauses = []localCause{
+	{[]string{outOfFiles}, "it is out of file descriptors",
+		"Raise the limit of open files of this member (LimitNOFILE under systemd, or ulimit -n), or lower its max_client_conn."},
+	{[]string{"pg_hba"}, "pg_hba.conf does not admit it",
+		"Compare the address, user and encryption in the error with the line of pg_hba.conf that admits the other members. " +
+			"Correct the settings of this member, or add such a line for its address and reload PostgreSQL."},
+	{[]string{"no such host", "lookup "}, "it cannot resolve the name",
+		"Check DNS on this machine, for example with getent hosts. Compare its /etc/resolv.conf and /etc/hosts with those on a member that works."},
+	networkPath,
+	{[]string{"x509", "certificate", "tls", "ssl"}, "its TLS settings or files",
+		"Compare server_tls_ca_file, the other server_tls settings and their files on this member with those on a member that works, and check its clock. " +
+			"Then run RELOAD on this process's admin console."},
+	{[]string{"password", "scram", "authentication"}, "its password",
+		"Compare that user's password in the settings, password file or auth_file of this member with that on a member that works. " +
+			"Then run RELOAD on this process's admin console. Do not change the password on the server."},
+	{[]string{"does not exist", "permission denied", "not permitted to log in"}, "its database or user name",
+		"Compare dbname, user and monitor_user in the settings of this member with those on a member that works. Then run RELOAD on this process's admin console."},
+}
+
+func localCauseOf(loginError string) localCause {
+	lower := strings.ToLower(loginError)
+	for _, cause := range localCauses {
+		if slices.ContainsFunc(cause.signs, func(sign string) bool { return strings.Contains(lower, sign) }) {
+			return cause
+		}
+	}
+	return networkPath
+}

@@ -1,0 +1,155 @@
+package diagnosis
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"fencepost/actors/admin/prose"
+	"fencepost/actors/admin/survey"
+	"fencepost/cluster"
+	"fencepost/internal/safetext"
+)
+
+// This file makes one list of the findings of all members. Its order and its headlines do not depend on which member makes it.
+
+// sighting is a finding at a member.
+type sighting struct {
+	*Finding
+	at *member
+}
+
+// mergeFleet returns own as they are if the fleet has no other member.
+func mergeFleet(s *survey.Survey, own findings, others []member) findings {
+	if s.Fleet == nil || len(s.Fleet.Members) < 2 {
+		return own
+	}
+	members := append(slices.Clone(others), member{name: ownName(s.Fleet), isSelf: true, found: own})
+	slices.SortStableFunc(members, func(a, b member) int { return cmp.Compare(a.name, b.name) })
+	var merged findings
+	for _, alike := range groupAlike(members) {
+		merged = append(merged, mergeAlike(alike, s.Fleet.Alive))
+	}
+	for _, m := range others {
+		if m.leftOut > 0 {
+			f := merged.addNotice(fmt.Sprintf("Member %s has %s", m.name, prose.Count(m.leftOut, "more finding")))
+			f.fact("They are less urgent than those that it has sent. Run fencepost explain there to see them.")
+		}
+	}
+	merged.sort()
+	return merged
+}
+
+func ownName(d *cluster.Description) string {
+	for i := range d.Members {
+		if d.Members[i].Self {
+			return d.Members[i].Member
+		}
+	}
+	return ""
+}
+
+// groupAlike keeps two findings of one member apart, such as those about the pools of two users.
+func groupAlike(members []member) (groups [][]sighting) {
+	for i := range members {
+		m := &members[i]
+		for _, f := range m.found {
+			at := slices.IndexFunc(groups, func(g []sighting) bool {
+				return g[0].isLike(f) && g[0].localCause == f.localCause && g[len(g)-1].at != m
+			})
+			if at < 0 {
+				at = len(groups)
+				groups = append(groups, nil)
+			}
+			groups[at] = append(groups[at], sighting{f, m})
+		}
+	}
+	return groups
+}
+
+// mergeAlike tells a finding in the words of the first member at which it is most urgent. If this member has the same headline, its own
+// words are used, since they are newer and have the statements.
+func mergeAlike(alike []sighting, alive int) *Finding {
+	chosen := slices.MinFunc(alike, func(a, b sighting) int { return cmp.Compare(a.Urgency, b.Urgency) })
+	if chosen.isSeenByAll {
+		return chosen.Finding
+	}
+	var names []string
+	clients := 0
+	for _, s := range alike {
+		names = append(names, s.at.name)
+		clients += s.clients
+		if s.at.isSelf && s.Headline == chosen.Headline && s.Urgency == chosen.Urgency {
+			chosen = s
+		}
+	}
+	f := *chosen.Finding
+	f.clients = clients
+	f.Members = slices.Compact(names)
+	where := listNames(f.Members)
+	if len(f.Members) == alive && alive > 2 {
+		where = fmt.Sprintf("all %d members", alive)
+	}
+	f.Headline = "On " + where + ": " + thatMember.Replace(f.Headline)
+	chosen.at.nameIn(&f)
+	if len(f.Members) > 1 {
+		f.fact("These details are from member %s.", chosen.at.name)
+	}
+	return &f
+}
+
+// thatMember rewords a headline that follows the members' names.
+var thatMember = strings.NewReplacer("This process", "The process", "This member", "The member", "this member", "that member", "this one", "that one")
+
+// nameIn puts the member's name where a finding speaks of "this" one. The reader may be on another member, and does not know which one
+// the load balancer has picked. A KILL_CLIENT on the wrong console would end the wrong client.
+func (m *member) nameIn(f *Finding) {
+	name := "member " + m.name
+	pairs := []string{"this process's admin console", "the admin console of " + name, "the admin console", "the admin console of " + name}
+	if !m.isSelf {
+		pairs = append(pairs, "This process", "Member "+m.name, "This member", "Member "+m.name, "this process", name, "this member", name,
+			"this Fencepost", name, "this one", name, "this machine", "the machine of "+name, " here and ", " at "+m.name+" and ",
+			"Fencepost's log,", "the log of "+name+",", "Fencepost's log ", "the log of "+name+" ", "Fencepost's log.", "the log of "+name+".")
+	}
+	named := strings.NewReplacer(pairs...)
+	for _, texts := range []*[]string{&f.Facts, &f.Steps} {
+		*texts = slices.Clone(*texts)
+		for i, text := range *texts {
+			(*texts)[i] = named.Replace(text)
+		}
+	}
+	if m.isSelf {
+		return
+	}
+	f.Subject = AboutFleet // This member's tables do not have the figures.
+	machine := m.address[:max(0, strings.LastIndexByte(m.address, ':'))]
+	f.console = safetext.Line(howToReachConsole(m.console, fmt.Sprintf("the admin console of %s, run this on its machine (%s)", name, machine)))
+	f.fact("Unless a step says otherwise, its console commands and settings are those of %s.", name)
+}
+
+// listNames names the first few.
+func listNames(names []string) string {
+	const few = 4
+	if len(names) > few {
+		names = append(slices.Clone(names[:few-1]), fmt.Sprintf("%d more", len(names)-few+1))
+	}
+	last := len(names) - 1
+	if last < 1 {
+		return safetext.Line(strings.Join(names, ""))
+	}
+	return safetext.Line(strings.Join(names[:last], ", ") + " and " + names[last])
+}
+
+// firstConsole says how to reach the console on which the steps of the first finding run.
+func (all *findings) firstConsole(s *survey.Survey) string {
+	own := "the admin console, run this on Fencepost's machine"
+	if slices.ContainsFunc(*all, func(f *Finding) bool { return len(f.Members) > 0 }) {
+		own = fmt.Sprintf("the admin console of member %s, run this on its machine", ownName(s.Fleet))
+	}
+	own = howToReachConsole(s.Console, own)
+	if len(*all) == 0 {
+		return own
+	}
+	return cmp.Or((*all)[0].console, own)
+}

@@ -1,0 +1,104 @@
+package diagnosis
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"fencepost/actors/admin/ask"
+	"fencepost/actors/admin/survey"
+	"fencepost/actors/shard"
+	"fencepost/cluster"
+	"fencepost/cluster/drift"
+	"fencepost/internal/role"
+)
+
+// fleetSeenBy is the survey of a healthy member, to which the others have sent these summaries.
+func fleetSeenBy(self, size int, sent map[int]Summary) *survey.Survey {
+	d := &cluster.Description{Alive: size}
+	for i := 1; i <= size; i++ {
+		row := cluster.MemberRow{Member: fmt.Sprintf("m%02d", i), Self: i == self, SharesFindings: true, Version: "1"}
+		if summary, ok := sent[i]; ok && !row.Self {
+			row.Summary = summary.Encode()
+		}
+		d.Members = append(d.Members, row)
+	}
+	return &survey.Survey{At: time.Now(), Fleet: d}
+}
+
+func headlinesOf(s *survey.Survey) (text string) {
+	for _, f := range Diagnose(s).Findings {
+		text += fmt.Sprintf("%s: %s\n", f.Severity(), f.Headline)
+	}
+	return text
+}
+
+func TestEveryMemberHasTheSameHeadlines(t *testing.T) {
+	t.Parallel()
+	sent := map[int]Summary{}
+	suffer := func(i int, s *survey.Survey) *survey.Survey {
+		s.IsSuspended = i == 7
+		if i%2 == 0 {
+			s.LoopsError = fmt.Sprint("loop ", i, " is silent")
+		}
+		return s
+	}
+	for i := 1; i <= 12; i++ {
+		sent[i] = Summarize(suffer(i, fleetSeenBy(i, 12, nil)))
+	}
+	const want = "warning: On m02, m04, m06 and 3 more: An event loop is stuck or overloaded\n" +
+		"warning: On m07: The process is suspended, so all its clients wait\n"
+	for i := 1; i <= 12; i++ {
+		if got := headlinesOf(suffer(i, fleetSeenBy(i, 12, sent))); got != want {
+			t.Errorf("member %d:\n%s", i, got)
+		}
+	}
+}
+
+func TestManyFindingsAboutUnknownShardsFit(t *testing.T) {
+	t.Parallel()
+	ill := fleetSeenBy(2, 3, nil)
+	for i := range 500 {
+		ill.Shards = append(ill.Shards, survey.Shard{Described: ask.Described{Name: fmt.Sprint("s", i)}})
+	}
+	summary := Summarize(ill)
+	if n := len(summary.Encode()); n > cluster.MaxSummary {
+		t.Errorf("%d bytes", n)
+	}
+	has(t, headlinesOf(fleetSeenBy(1, 3, map[int]Summary{2: summary})), "critical: On m02: Shard s0 does not answer", "notice: Member m02 has 4")
+}
+
+func TestAnotherMembersTextStaysOneLine(t *testing.T) {
+	t.Parallel()
+	const odd = "a\x1b[2J\nb\u202e"
+	summary := Summary{Console: survey.Console{Host: odd}, Findings: []Told{{Shard: odd, Headline: odd, Facts: []string{odd}, Steps: []string{odd}}}}
+	s := fleetSeenBy(1, 2, map[int]Summary{2: summary})
+	s.Fleet.Members[1].Member = odd
+	d := Diagnose(s)
+	f := d.Findings[0]
+	has(t, fmt.Sprint(d.Console, f.Shard, f.Headline, f.Facts, f.Steps), "a [2J b", "!\x1b", "!\n", "!\u202e")
+}
+
+func TestRoutineIsOnlyANotice(t *testing.T) {
+	t.Parallel()
+	s := fleetSeenBy(1, 3, nil)
+	s.Fleet.Members[1].Draining = true
+	s.Fleet.Members[2].SharesFindings = false
+	values := []drift.Value{{Text: "hold", Members: []string{"m01", "m03"}}, {Text: "follow", Members: []string{"m02"}}}
+	s.Fleet.Differences = []drift.Difference{{Key: "fencepost.reads", Values: values, Since: s.At}, {Key: "shards.main.on_promotion", Values: values, Since: s.At}}
+	has(t, headlinesOf(s), "A shutdown is under way on m02", "does not cover the older version on m03", "settings differ", "!warning", "!critical")
+	s.At = s.At.Add(drift.Grace)
+	has(t, headlinesOf(s), `warning: The members' settings differ: shards.main.on_promotion is "follow" on m02, but "hold" on m01 and m03`)
+}
+
+func TestNoPromotionWhileAnotherMemberReachesThePrimary(t *testing.T) {
+	t.Parallel()
+	var standby shard.HostRow
+	standby.Last.Verdict = role.InRecovery
+	for age, want := range map[time.Duration]string{time.Second: "!promote a standby", time.Minute: "promote a standby"} {
+		s := fleetSeenBy(1, 3, nil)
+		s.Shards = []survey.Shard{{Described: ask.Described{Name: "main", Row: &shard.Row{Name: "main", Hosts: []shard.HostRow{standby}}}}}
+		s.Fleet.Evidence = []cluster.EvidenceRow{{Shard: "main", Member: "m02", Elected: true, Age: age, Observation: role.Observation{Verdict: role.Writable}}}
+		has(t, fmt.Sprint(Diagnose(s).Findings[0].Steps), want)
+	}
+}

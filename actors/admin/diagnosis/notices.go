@@ -1,0 +1,82 @@
+package diagnosis
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"fencepost/actors/admin/survey"
+	"fencepost/actors/shard"
+	"fencepost/actors/shard/story"
+	"fencepost/cluster"
+	"fencepost/internal/senterrors"
+)
+
+// This file reports what an operator should know although nothing is wrong. A notice has no steps.
+
+func (all *findings) addNotice(headline string) *Finding {
+	f := all.add(Planned, AboutFleet, "", headline)
+	f.isSeenByAll = true
+	return f
+}
+
+// noteMembers names the members that are leaving, and those whose silence says nothing.
+func (all *findings) noteMembers(d *cluster.Description) {
+	if d == nil {
+		return
+	}
+	var draining, older []string
+	for i := range d.Members {
+		m := &d.Members[i]
+		switch {
+		case m.Self || m.State != cluster.Alive:
+		case m.Draining:
+			draining = append(draining, m.Member)
+		case !m.SharesFindings && m.Version != "": // A member that is still arriving has no version.
+			older = append(older, m.Member)
+		}
+	}
+	if draining != nil {
+		all.addNotice("A shutdown is under way on " + listNames(draining)).fact("That is part of a restart or an upgrade. Clients move to the other members.")
+	}
+	if older != nil {
+		f := all.addNotice("This diagnosis does not cover the older version on " + listNames(older))
+		f.fact("That version does not share its findings. Run fencepost explain there to see how it is.")
+	}
+}
+
+// calmSwitchover is for how long clients may wait for a switchover until it counts as an outage.
+const calmSwitchover = 10 * time.Second
+
+// noteSwitchover reports whether the shard lacks a primary only because of a switchover that goes well, and then says so.
+func (all *findings) noteSwitchover(sh *survey.Shard, s *survey.Survey) bool {
+	r := sh.Row
+	isPlanned := r.View.Why == shard.WhySwitchover && r.View.Hint == "" && r.Held.Candidate == ""
+	if !isPlanned || sh.Queue.Oldest >= calmSwitchover || len(r.LostCommits) > 0 {
+		return false
+	}
+	failsClients := slices.ContainsFunc(s.Errors.Failures, func(e senterrors.Entry) bool { return e.Shard == sh.Name && e.At.After(r.View.Since) })
+	if failsClients {
+		return false
+	}
+	f := all.addNotice("A switchover of shard " + sh.Name + " is under way")
+	f.Shard = sh.Name
+	f.Subject = AboutShards
+	f.fact("Writes wait, and continue on the new primary. They resume on the old one if the switchover fails.")
+	return true
+}
+
+// oldPrimaryReturnsIn is the time that an operator or a cluster manager has after a switchover to start the old primary as a standby.
+const oldPrimaryReturnsIn = time.Minute
+
+// noteSwitchedOver reports whether the old primary is missing only because of a recent switchover, and then says so.
+func (d shardDiagnosis) noteSwitchedOver(move *story.Story) bool {
+	wasPlanned := slices.ContainsFunc(move.Events, func(e story.Event) bool { return strings.Contains(e.Text, "switchover") })
+	if !wasPlanned || d.now.Sub(move.Elected) >= oldPrimaryReturnsIn {
+		return false
+	}
+	f := d.add(Planned, "has switched over to "+move.To.Host)
+	f.isSeenByAll = true
+	f.fact("The old primary %s does not answer yet. It must return as a standby.", move.From.Host)
+	return true
+}

@@ -1,0 +1,154 @@
+package diagnosis
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"fencepost/actors/admin/prose"
+	"fencepost/cluster"
+	"fencepost/cluster/drift"
+)
+
+// This file reports the settings in which members differ, and the processes that cannot join.
+
+// risks say what a difference can cause, for the settings whose names do not.
+var risks = map[string]string{
+	"on_promotion": `A member with "follow" moves to any server that is promoted, even by mistake, and the others then follow it. So "hold" protects only if all have it.`,
+	"hosts":        "A member cannot follow a failover to a server that it does not list, and may write to a server that the others do not use.",
+}
+
+// checkSettings adds one finding for all differences, since they usually have one cause. The most dangerous one has the headline.
+func (all *findings) checkSettings(d *cluster.Description, now time.Time) {
+	if len(d.Differences) == 0 {
+		return
+	}
+	differences := slices.Clone(d.Differences)
+	slices.SortStableFunc(differences, func(a, b drift.Difference) int { return cmp.Compare(weigh(a, now), weigh(b, now)) })
+	first := differences[0]
+	f := all.add(weigh(first, now), AboutFleet, "", "The members' settings differ: "+tellDifference(first))
+	f.isSeenByAll = true
+	if first.RisksData() {
+		f.fact("%s", cmp.Or(risks[first.Setting()], "The members can disagree about which server or database gets the writes."))
+	} else {
+		f.fact("Clients are treated differently, depending on which member they reach.")
+	}
+	for _, other := range differences[1:min(len(differences), maxLines)] {
+		f.fact("Also, %s.", tellDifference(other))
+	}
+	if more := len(differences) - maxLines; more > 0 {
+		f.fact("They differ in %s.", prose.Count(more, "more setting"))
+	}
+	if f.Urgency == Planned {
+		f.fact("That is normal while a change is rolled out. It counts as a problem if it stays so for %s.", prose.Duration(drift.Grace))
+		return
+	}
+	f.step("Decide which value is meant. Put it in the settings file of each member that has another, and run RELOAD there. " +
+		"If the files already agree, a member has missed or refused a reload, or was changed by SET: run RELOAD FLEET.")
+	if first.RisksData() {
+		f.step("Put off planned switchovers until the members agree.")
+	}
+}
+
+func weigh(d drift.Difference, now time.Time) Urgency {
+	switch {
+	case !d.HasSettled(now):
+		return Planned
+	case d.RisksData():
+		return Unsafe
+	}
+	return Degraded
+}
+
+// tellDifference begins with the value of the fewest members, which is the likeliest mistake.
+func tellDifference(d drift.Difference) string {
+	const most = 3
+	var parts []string
+	for _, v := range slices.Backward(d.Values[:min(len(d.Values), most)]) {
+		text := cmp.Or(v.Text, "not set")
+		if v.Text != "" && d.Setting() != "" {
+			text = fmt.Sprintf("%.120q", v.Text)
+		}
+		parts = append(parts, text+" on "+listNames(v.Members))
+	}
+	return boundedLine(strings.TrimPrefix(d.Key, "fencepost.") + " is " + strings.Join(parts, ", but "))
+}
+
+// checkJoining runs after checkFleet. It takes over the finding about missing members if it knows why they are missing.
+func (all *findings) checkJoining(d *cluster.Description) {
+	peers := map[cluster.ObstacleCause][]string{}
+	var otherName string
+	for _, o := range d.Obstacles {
+		peers[o.Cause] = append(peers[o.Cause], namePeer(d, o))
+		otherName = cmp.Or(otherName, o.Name)
+	}
+	if at := peers[cluster.OtherKey]; at != nil {
+		f := all.addObstacle("secret_key", "The fleet's secret_key differs from that of "+listNames(at)+", so they cannot join")
+		f.fact("The network works: messages with this fleet's name arrive, but they have another key, or only one side has a key.")
+		f.step("Compare secret_key on both sides, for example by sha256sum of the key files. Copy the key that most members have to the others, " +
+			"and run RELOAD there. They then join by themselves.")
+		all.explainMissing(f)
+	}
+	if at := peers[cluster.OtherName]; at != nil {
+		f := all.addObstacle("fleet name", fmt.Sprintf("The fleet's name is %q, but %.63q at %s, so they cannot join", d.Name, otherName, listNames(at)))
+		f.step("If both belong to one fleet, give them the same name in [fleet], and restart the one that you have changed. Otherwise correct its join.")
+		all.explainMissing(f)
+	}
+	for _, twins := range d.Twins {
+		f := all.add(Degraded, AboutFleet, "", "In this fleet, "+boundedLine(twins))
+		f.isSeenByAll = true
+		f.step("Give each process its own member and peer_id in [fleet], and restart those that you have changed.")
+	}
+
+	// The other obstacles are harmless while nobody is missing, since join may list addresses that are no longer in use.
+	i := slices.IndexFunc(*all, isAboutMissing)
+	if i < 0 {
+		return
+	}
+	missing := (*all)[i]
+	if at := peers[cluster.NotOurs]; at != nil {
+		missing.fact("Connections to %s are accepted, but not answered as a member of the fleet %q would.", listNames(at), d.Name)
+		missing.step("Compare name and secret_key in [fleet] on both sides, and check that join has the members' fleet ports.")
+	}
+	if names := peers[cluster.NoAddress]; names != nil {
+		missing.fact("In join, %s cannot be resolved.", listNames(names))
+		missing.Steps = slices.Insert(missing.Steps, 0, "Correct join in [fleet] and run RELOAD, or check DNS on this machine.")
+	}
+}
+
+// namePeer adds the name of a member that was at that address.
+func namePeer(d *cluster.Description, o cluster.Obstacle) string {
+	for i := range d.Members {
+		if m := &d.Members[i]; m.Address == o.Peer {
+			return fmt.Sprintf("%s (%s)", m.Member, o.Peer)
+		}
+	}
+	return o.Peer
+}
+
+func (all *findings) addObstacle(kind, headline string) *Finding {
+	f := all.add(Unsafe, AboutFleet, "", headline)
+	f.Kind = kind
+	return f
+}
+
+const missingMembers = "missing members"
+
+func isAboutMissing(f *Finding) bool { return f.Kind == missingMembers }
+
+// explainMissing replaces the finding about missing members, whose steps blame the network.
+func (all *findings) explainMissing(cause *Finding) {
+	cause.step("Until then, promote nothing and put off switchovers: neither side hears of the other's failovers.")
+	i := slices.IndexFunc(*all, isAboutMissing)
+	if i < 0 {
+		return
+	}
+	missing := (*all)[i]
+	cause.Urgency = min(cause.Urgency, missing.Urgency)
+	if missing.Urgency != CutOff {
+		cause.fact("%s.", missing.Headline)
+	}
+	*all = slices.Delete(*all, i, i+1)
+}

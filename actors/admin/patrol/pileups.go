@@ -1,0 +1,32 @@
+package patrol
+
+const (
+	// leastPileUp is the number of slow statements from which their server is queried for locks. One alone is usually a report.
+	leastPileUp = 2
+	// mostPause is the most rounds between two checks of statements that were merely slow.
+	mostPause = 30
+)
+
+// pileUps decides when slow statements are checked for locks. Only the server knows whether they wait, so a member that always runs
+// some queries it less and less often, until there are more of them than before.
+type pileUps struct {
+	most  int // slow statements at one time
+	pause int // in rounds
+	next  int // the first round in which a check is due
+}
+
+func (p *pileUps) isDue(round, slow int) bool {
+	if slow < leastPileUp {
+		*p = pileUps{}
+		return false
+	}
+	if slow > p.most {
+		*p = pileUps{most: slow}
+	}
+	return round >= p.next
+}
+
+func (p *pileUps) checked(round int) {
+	p.pause = min(max(2*p.pause, troubledRounds), mostPause)
+	p.next = round + p.pause
+}
