@@ -1,7 +1,6 @@
 package supervisor
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -52,10 +51,12 @@ func bind(s *Fencepost, cfg *config.Config) (*sockets, error) {
 	b := &sockets{}
 	err := errors.Join(b.listen(&cfg.Fencepost, &s.parts.Inherited, s.log), b.listenHTTP(s, &cfg.Fencepost), b.listenFleet(s, cfg))
 	if err != nil {
-		return nil, errors.Join(err, b.close())
+		b.close()
+		return nil, err
 	}
 	if err := b.copyAll(); err != nil {
-		return nil, errors.Join(err, b.close())
+		b.close()
+		return nil, err
 	}
 	return b, nil
 }
@@ -154,12 +155,8 @@ func (b *sockets) listenFleet(s *Fencepost, cfg *config.Config) error {
 }
 
 // close ends HTTP and closes the sockets that were not taken over.
-func (b *sockets) close() (err error) {
-	if b.http != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-		defer cancel()
-		err = b.http.Stop(ctx)
-	}
+func (b *sockets) close() {
+	b.leaveHTTP()
 	if b.gossip != nil {
 		_ = b.gossip.Close()
 	}
@@ -168,13 +165,12 @@ func (b *sockets) close() (err error) {
 		removeOwn(b.offer.Addr().String(), b.offerInode)
 	}
 	if b.released {
-		return err
+		return
 	}
 	for _, l := range slices.Concat(b.tcp, b.unix) {
 		_ = l.Close()
 	}
 	b.removeFile()
-	return err
 }
 
 // removeFile removes the Unix socket's file, if it is still this process's.

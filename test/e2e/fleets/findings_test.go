@@ -151,3 +151,16 @@ func TestHealthChecksOfTheFleetPortAreNoMembers(t *testing.T) {
 	Must(t, err)
 	Same(t, "findings in\n"+page, strings.Count(page, "What to do"), 0)
 }
+
+func TestUnfinishedScrapeDoesNotFailAShutdown(t *testing.T) {
+	t.Parallel()
+	m := StartFleet(t, fleet.Config{Members: 1}).Members[0]
+	c, err := net.Dial("tcp", m.HTTP)
+	Must(t, err)
+	defer c.Close()
+	_, err = io.WriteString(c, "GET /metrics HTTP/1.1\r\n")
+	Must(t, err)
+	_, err = m.Get(t.Context(), "/healthz") // The first connection has been accepted by then.
+	Must(t, err)
+	Must(t, m.Stop())
+}
