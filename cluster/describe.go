@@ -58,8 +58,8 @@ type MemberRow struct {
 	Shares []ShareRow
 	// SharesFindings is false for version 0.4, whose silence says nothing about its health.
 	SharesFindings bool
-	// Summary is the text of another member's last PublishSummary, or nil if that has expired. It must not be changed.
-	Summary []byte
+	// Summary is the text of another member's last PublishSummary, or "" if that has expired.
+	Summary string
 }
 
 // ShareRow is one member's part of fleet_max_server_connections at one server, in connections.

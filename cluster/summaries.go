@@ -54,7 +54,7 @@ func decodeSummaryPart(b []byte) (p summaryPart, err error) {
 
 // heardSummary is a member's last whole summary, and the parts of its next one.
 type heardSummary struct {
-	text []byte
+	text string
 	at   time.Time
 
 	edition uint64
@@ -73,7 +73,7 @@ func (h *heardSummary) add(now time.Time, p summaryPart) {
 	if slices.ContainsFunc(h.parts, func(part []byte) bool { return part == nil }) {
 		return
 	}
-	h.text = bytes.Join(h.parts, nil)
+	h.text = string(bytes.Join(h.parts, nil))
 	h.at = now
 	h.parts = nil // A duplicate must not renew the summary.
 }
@@ -109,10 +109,10 @@ func (f *fleet) summaryArrived(msg *received) {
 	}
 }
 
-// summaryOf returns nil unless the member still stands by its summary.
-func (f *fleet) summaryOf(now time.Time, m *member) []byte {
+// summaryOf returns "" unless the member still stands by its summary.
+func (f *fleet) summaryOf(now time.Time, m *member) string {
 	if now.Sub(m.summary.at) >= SummaryLasts || !f.roster.isPresent(m) {
-		return nil
+		return ""
 	}
 	return m.summary.text
 }

@@ -15,7 +15,7 @@ func TestSummariesArriveAndExpire(t *testing.T) {
 		allHave := func(when string, want []byte) {
 			time.Sleep(100 * time.Millisecond)
 			for _, p := range proxies[1:] {
-				if got := p.row("m0").Summary; !bytes.Equal(got, want) {
+				if got := p.row("m0").Summary; got != string(want) {
 					t.Errorf("%s: %s has %d bytes, want %d", when, p.cfg.Member, len(got), len(want))
 				}
 			}
@@ -39,7 +39,7 @@ func TestOldPartsDoNotRenewASummary(t *testing.T) {
 		p.text = []byte("other")
 		h.add(began.Add(time.Second), p)
 	}
-	if string(h.text) != "new" || !h.at.Equal(began) {
+	if h.text != "new" || !h.at.Equal(began) {
 		t.Errorf("%q after %v", h.text, h.at.Sub(began))
 	}
 }

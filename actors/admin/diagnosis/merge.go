@@ -29,7 +29,9 @@ func mergeFleet(s *survey.Survey, own findings, others []member) findings {
 	slices.SortStableFunc(members, func(a, b member) int { return cmp.Compare(a.name, b.name) })
 	var merged findings
 	for _, alike := range groupAlike(members) {
-		merged = append(merged, mergeAlike(alike, s.Fleet.Alive))
+		f := mergeAlike(alike, s.Fleet.Alive)
+		f.followFirstStep(members)
+		merged = append(merged, f)
 	}
 	for _, m := range others {
 		if m.leftOut > 0 {
@@ -93,8 +95,8 @@ func mergeAlike(alike []sighting, alive int) *Finding {
 	}
 	f.Headline = "On " + where + ": " + thatMember.Replace(f.Headline)
 	chosen.at.nameIn(&f)
-	if len(f.Members) > 1 {
-		f.fact("These details are from member %s.", chosen.at.name)
+	if len(f.Members) > 1 || !chosen.at.isSelf {
+		f.fact("These details are from member %s. Run console commands there, unless a step names another member.", chosen.at.name)
 	}
 	return &f
 }
@@ -123,9 +125,32 @@ func (m *member) nameIn(f *Finding) {
 		return
 	}
 	f.Subject = AboutFleet // This member's tables do not have the figures.
+	f.console = m.howToReach()
+}
+
+// howToReach returns "" for this member. A healthy member sends no summary, so the port of its console is unknown.
+func (m *member) howToReach() string {
 	machine := m.address[:max(0, strings.LastIndexByte(m.address, ':'))]
-	f.console = safetext.Line(howToReachConsole(m.console, fmt.Sprintf("the admin console of %s, run this on its machine (%s)", name, machine)))
-	f.fact("Unless a step says otherwise, its console commands and settings are those of %s.", name)
+	switch {
+	case m.isSelf:
+		return ""
+	case m.console.Port == 0:
+		return fmt.Sprintf("To open the admin console of member %s, connect with psql to the database fencepost of that member itself (on %s), "+
+			"not through a load balancer.", m.name, machine)
+	}
+	return safetext.Line(howToReachConsole(m.console, fmt.Sprintf("the admin console of member %s, run this on its machine (%s)", m.name, machine)))
+}
+
+// followFirstStep offers the console that the first step names. A blocker can be the client of a member at which nobody waits.
+func (f *Finding) followFirstStep(members []member) {
+	if len(f.Steps) == 0 {
+		return
+	}
+	for i := range members {
+		if strings.Contains(f.Steps[0]+" ", "console of member "+members[i].name+". ") {
+			f.console = members[i].howToReach()
+		}
+	}
 }
 
 // listNames names the first few.

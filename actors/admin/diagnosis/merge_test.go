@@ -19,7 +19,7 @@ func fleetSeenBy(self, size int, sent map[int]Summary) *survey.Survey {
 	for i := 1; i <= size; i++ {
 		row := cluster.MemberRow{Member: fmt.Sprintf("m%02d", i), Self: i == self, SharesFindings: true, Version: "1"}
 		if summary, ok := sent[i]; ok && !row.Self {
-			row.Summary = summary.Encode()
+			row.Summary = string(summary.Encode())
 		}
 		d.Members = append(d.Members, row)
 	}
@@ -100,5 +100,13 @@ func TestNoPromotionWhileAnotherMemberReachesThePrimary(t *testing.T) {
 		s.Shards = []survey.Shard{{Described: ask.Described{Name: "main", Row: &shard.Row{Name: "main", Hosts: []shard.HostRow{standby}}}}}
 		s.Fleet.Evidence = []cluster.EvidenceRow{{Shard: "main", Member: "m02", Elected: true, Age: age, Observation: role.Observation{Verdict: role.Writable}}}
 		has(t, fmt.Sprint(Diagnose(s).Findings[0].Steps), want)
+	}
+}
+
+func TestTheConsoleIsThatOfTheFirstStep(t *testing.T) {
+	t.Parallel()
+	blocked := Summary{Findings: []Told{{Steps: []string{"Run KILL_CLIENT 3; on the console of member m02. That releases its locks."}}}}
+	for self := 1; self <= 2; self++ {
+		has(t, Diagnose(fleetSeenBy(self, 3, map[int]Summary{3: blocked})).Console, "member m02", "!m03")
 	}
 }

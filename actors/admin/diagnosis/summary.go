@@ -196,7 +196,7 @@ func readOthers(s *survey.Survey) (others []member) {
 func readMember(row *cluster.MemberRow) member {
 	m := member{name: safetext.Line(row.Member), address: row.Address}
 	var summary Summary
-	if len(row.Summary) > 0 && json.Unmarshal(row.Summary, &summary) != nil {
+	if row.Summary != "" && json.Unmarshal([]byte(row.Summary), &summary) != nil {
 		m.found.add(Degraded, AboutFleet, "", "This member reports a problem in a form that cannot be read").step("Run fencepost explain on this member.")
 		return m
 	}
