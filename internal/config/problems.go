@@ -175,7 +175,8 @@ func syntaxProblem(data []byte, err error) Problem {
 	for i := max(line-3, 0); i < min(line+1, len(lines)); i++ {
 		text += lines[i]
 	}
-	if looksSecret(text) {
+	isOfUser := strings.HasPrefix(failed.LastKey, "users.") // The key of a password may be misspelt.
+	if isOfUser || looksSecret(text) {
 		return Problem{Rule: "not valid TOML (details are left out, they might show a secret)", Line: line}
 	}
 	printable := strings.Map(func(r rune) rune { // a message may hold bytes of the file, line ends too

@@ -225,3 +225,23 @@ func FuzzMaps(f *testing.F) {
 		}
 	})
 }
+
+func TestMistakesQuoteNoPassword(t *testing.T) {
+	for end, want := range map[string]string{
+		"ldap ldapbindpasswd=open sesame":        "needs double quotes",
+		"ldap ldapbindpasswd=open,sesame=1":      "no option",
+		"ldap ldapbindpasswd=open @sesame":       "cannot read",
+		"ldap ldapbindpasswd = sesame":           `"ldapbindpasswd" is not an option`,
+		"ldap ldapbindpassword=open sesame":      `no option "ldapbindpassword"`,
+		"ldap ldapport=x ldapbindpasswd=sesame":  `not "x"`,
+		`ldap ldapport="1 ldapbindpasswd=sesame`: "must be a port",
+		"ldap\nldapbindpasswd=sesame":            "h:2: the type",
+		"ldapbindpasswd=sesame":                  "no method",
+		"ldap ldapurl=ldpa://me:sesame@a/dc=x":   "must have the form",
+	} {
+		_, problems := Parse("h", disk{"h": "host all all all " + end}, nil)
+		if got := fmt.Sprint(problems); strings.Contains(got, "sesame") || !strings.Contains(got, want) {
+			t.Errorf("%s: got %s, want %s", end, got, want)
+		}
+	}
+}

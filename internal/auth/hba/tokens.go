@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -43,6 +44,8 @@ type reader struct {
 	files    Files
 	reads    int
 	problems []error
+	// quotable has, for the place of each line with a password, the text before that password.
+	quotable map[string]string
 }
 
 // read returns the text of a file that the line at names. It returns false after a problem.
@@ -55,6 +58,9 @@ func (r *reader) read(path, at string) ([]byte, bool) {
 	}
 	text, err := r.files.Read(path)
 	if err != nil {
+		if !r.mayQuote(at, filepath.Base(path)) { // A word of a password can begin with @.
+			path = strconv.Quote(path)
+		}
 		r.problem(at, "cannot read %s: %v", path, reason(err))
 	}
 	return text, err == nil
@@ -70,7 +76,7 @@ func (r *reader) tooDeep(at string) {
 
 // problem notes what is wrong at a place.
 func (r *reader) problem(at, format string, args ...any) {
-	r.problems = append(r.problems, fmt.Errorf("%s: %s", at, fmt.Sprintf(format, args...)))
+	r.problems = append(r.problems, fmt.Errorf("%s: %s", at, r.withoutPassword(at, fmt.Sprintf(format, args...))))
 }
 
 // records reads a file, with the lines of files that it includes in their place.
@@ -87,6 +93,7 @@ func (r *reader) records(path, from string, depth int) (all []record) {
 			i++
 			line = strings.TrimSuffix(line, `\`) + strings.TrimSuffix(lines[i], "\r")
 		}
+		r.notePassword(rec.at, line)
 		if strings.ContainsRune(line, 0) {
 			r.problem(rec.at, "there is a zero byte")
 			continue
