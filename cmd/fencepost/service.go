@@ -62,7 +62,7 @@ func reloadCommand() *cobra.Command {
 			}
 			running, err1 := os.Stat(fmt.Sprintf("/proc/%d/exe", pid))
 			installed, err2 := os.Stat("/proc/self/exe")
-			if err != nil && os.SameFile(running, installed) { // The process refuses the file too, and then shows that on its status page.
+			if isMistakeInFile(err) && os.SameFile(running, installed) { // The process refuses the file too, and then shows that on its status page.
 				return errors.Join(err, syscall.Kill(pid, syscall.SIGHUP))
 			}
 			switch err := errors.Join(err, err1, err2); {
@@ -79,6 +79,13 @@ func reloadCommand() *cobra.Command {
 	}
 	configFlag(c, &o.path)
 	return c
+}
+
+// isMistakeInFile leaves out a missing settings file or variable. The running process may have another path or environment, and would
+// then apply a reload that this command reports as failed.
+func isMistakeInFile(err error) bool {
+	problems, ok := errors.AsType[*config.Problems](err)
+	return ok && !problems.LacksVariable
 }
 
 // startSuccessor starts the installed program with the arguments of the service's main process, and makes it the main process. systemd
