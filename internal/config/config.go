@@ -48,6 +48,8 @@ type Config struct {
 
 	// NeedRestart are the keys whose values in the file only a new process applies; set by Reloaded.
 	NeedRestart []string
+	// StartObstacles are mistakes that a reload has accepted, and that a new process would refuse. They have no secrets.
+	StartObstacles []string
 	// Half is a key or certificate file that Set keeps until the next Set names the other of the pair: its key and value.
 	Half [2]string
 

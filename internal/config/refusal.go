@@ -30,7 +30,10 @@ func NewRefusal(err error, at time.Time) *Refusal {
 	if !ok {
 		return &Refusal{At: at, Mistakes: []string{safetext.Line(err.Error())}, StopsStart: true}
 	}
-	r := &Refusal{At: at, StopsStart: !problems.mayStart}
+	return &Refusal{At: at, Mistakes: withoutSecrets(problems), StopsStart: !problems.mayStart}
+}
+
+func withoutSecrets(problems *Problems) (mistakes []string) {
 	for _, p := range problems.List {
 		if !strings.HasSuffix(p.Key, "_file") || strings.Contains(p.Value, "-----") { // A key may have been pasted in the place of its path.
 			p.Value = ""
@@ -39,7 +42,7 @@ func NewRefusal(err error, at time.Time) *Refusal {
 		if p.Key == "" || slices.Contains([]string{"fencepost.auth_hba_file", "fencepost.auth_ldap_options"}, p.Key) {
 			p.Rule = quotation.ReplaceAllString(p.Rule, `"..."`)
 		}
-		r.Mistakes = append(r.Mistakes, safetext.Line(p.Place(problems.Path)+": "+p.String()))
+		mistakes = append(mistakes, safetext.Line(p.Place(problems.Path)+": "+p.String()))
 	}
-	return r
+	return mistakes
 }

@@ -65,6 +65,7 @@ func (c *Config) acceptRemovals(err error) (*Config, error) {
 		}
 		next.warnings = append(next.warnings, p)
 	}
+	next.StartObstacles = withoutSecrets(problems)
 	return next, nil
 }
 

@@ -43,6 +43,7 @@ func checkMember(s *survey.Survey, others []member) findings {
 	var found findings
 	found.checkProcess(s)
 	found.checkRefusedFiles(s)
+	found.checkStartObstacles(s)
 	found.checkNeedRestart(s)
 	found.checkFleet(s.Fleet, s.At)
 	if s.Fleet != nil {

@@ -12,6 +12,8 @@ import (
 // maxMistakes bounds those that a finding lists.
 const maxMistakes = 5
 
+const correctAndReload = "Correct the file, and test it with fencepost check. Then run RELOAD; on this process's admin console."
+
 // checkRefusedFiles adds one finding for all files that this process has refused, since a reload and a watch can meet the same mistake.
 func (all *findings) checkRefusedFiles(s *survey.Survey) {
 	if len(s.RefusedFiles) == 0 {
@@ -37,11 +39,24 @@ func (all *findings) checkRefusedFiles(s *survey.Survey) {
 	if first.IsWatched {
 		f.step("Correct the file. Fencepost reads it again by itself.")
 	} else {
-		f.step("Correct the file, and test it with fencepost check. Then run RELOAD; on this process's admin console.")
+		f.step(correctAndReload)
 	}
 	if stopsStart {
 		f.step("Until then, do not restart Fencepost: a restart would fail because of the same mistake.")
 	}
+}
+
+func (all *findings) checkStartObstacles(s *survey.Survey) {
+	if len(s.StartObstacles) == 0 {
+		return
+	}
+	f := all.add(Degraded, AboutPools, "", "Fencepost could not start with its present settings")
+	f.fact("A reload has applied them all the same, so that a removed user or database loses its access at once.")
+	for _, mistake := range s.StartObstacles[:min(len(s.StartObstacles), maxMistakes)] {
+		f.fact("%s", mistake)
+	}
+	f.step(correctAndReload)
+	f.step("Until then, do not restart Fencepost.")
 }
 
 func (all *findings) checkNeedRestart(s *survey.Survey) {
@@ -50,8 +65,8 @@ func (all *findings) checkNeedRestart(s *survey.Survey) {
 	}
 	f := all.add(Degraded, AboutPools, "", "Changed settings need a restart: "+strings.Join(s.NeedRestart, ", "))
 	f.fact("The last successful reload has applied all other settings. These keep their old values.")
-	if len(s.RefusedFiles) > 0 {
-		f.step("First correct the file whose reload was refused.")
+	if len(s.RefusedFiles) > 0 || len(s.StartObstacles) > 0 {
+		f.step("First correct the files, and test them with fencepost check.")
 	}
 	f.step("Restart Fencepost when it suits you. Or undo the change in the file, and run RELOAD; on this process's admin console.")
 }

@@ -29,6 +29,8 @@ type Survey struct {
 	// RefusedFiles says why changed files are not in force. NeedRestart has the changed keys that only a new process applies.
 	RefusedFiles []config.Refusal
 	NeedRestart  []string
+	// StartObstacles are the mistakes in the running settings that a new process would refuse.
+	StartObstacles []string
 
 	// Fleet is nil without a fleet, and with a FleetError.
 	Fleet      *cluster.Description
@@ -89,6 +91,7 @@ func take(ctx context.Context, ops Process, wantsHolders bool) *Survey {
 	s.Readiness = ops.Readiness()
 	s.RefusedFiles = ops.RefusedFiles()
 	s.NeedRestart = settings.NeedRestart
+	s.StartObstacles = settings.StartObstacles
 	s.Errors = ops.SentErrors()
 	return s
 }

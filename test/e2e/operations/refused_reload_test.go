@@ -51,6 +51,7 @@ func TestRefusedReloadIsAFinding(t *testing.T) {
 				Mentions(t, "the finding", strings.Join(strings.Fields(text), " "), refused, c.want, "a restart would fail")
 				Same(t, "it has the secret", strings.Contains(text, "sesame"), false)
 			}
+			Same(t, "the log has the secret", strings.Contains(p.Log(), "sesame"), false)
 			write(c.file, sound)
 			if c.file == "settings" || c.file == "certificate" {
 				l.Command("RELOAD")
@@ -66,6 +67,23 @@ func TestSettingThatNeedsARestartIsAFinding(t *testing.T) {
 	l.Set("listen_backlog = 200")
 	LeadsWith(t, l.Pooler.Fencepost, "Changed settings need a restart: listen_backlog")
 	l.Set("listen_backlog = 100")
+	awaitNoFinding(t, l)
+}
+
+func TestRemovalThatStopsAStartIsAFinding(t *testing.T) {
+	t.Parallel()
+	l := NewLab(t, "18")
+	p := l.Pooler.Fencepost
+	secret := t.TempDir() + "/secret"
+	Must(t, os.WriteFile(p.File, fmt.Appendf(nil, "%s[users.x]\npassword = 'file:%s'\n", File(t, p.File), secret), 0o600))
+	setPassword := func(password string) {
+		Must(t, os.WriteFile(secret, []byte(password), 0o600))
+		l.Command("RELOAD")
+	}
+	setPassword("sesame")
+	setPassword("")
+	Mentions(t, "the finding", LeadsWith(t, p, "Fencepost could not start with its present settings"), "users.x.password", "do not restart")
+	setPassword("sesame")
 	awaitNoFinding(t, l)
 }
 
