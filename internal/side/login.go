@@ -2,6 +2,7 @@ package side
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -14,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/internal/auth"
+	"fencepost/internal/pgerr"
 	"fencepost/internal/tlsconf"
 )
 
@@ -44,7 +46,7 @@ func (l Login) Try(ctx context.Context, attempt func(*pgconn.Config, tlsconf.Mod
 		var last error
 		err = l.TLS.Login(func(mode tlsconf.Mode) error {
 			// LDAP and PAM refuse a password with the SQLSTATE of pg_hba.conf. The other TLS mode would be a second wrong attempt.
-			if auth.IsPasswordRefused(last) {
+			if IsAccountRefused(last) {
 				return last
 			}
 			exchange := &auth.Attempt{Refusals: l.Refusals, Need: l.Need, Address: l.Address, Began: time.Now()}
@@ -60,6 +62,15 @@ func (l Login) Try(ctx context.Context, attempt func(*pgconn.Config, tlsconf.Mod
 		}
 		return err
 	})
+}
+
+// IsAccountRefused reports whether a server has refused the password or the role itself, so that neither another database nor another
+// TLS mode is worth a try.
+func IsAccountRefused(err error) bool {
+	// A missing role and NOLOGIN have the SQLSTATE of pg_hba.conf. Unlike the message, the routine's name is never translated.
+	refusal, ok := errors.AsType[*pgconn.PgError](err)
+	isAboutRole := ok && refusal.Code == pgerr.InvalidAuthorization && refusal.Routine == "InitializeSessionUserId"
+	return isAboutRole || auth.IsPasswordRefused(err)
 }
 
 func (l Login) config() (*pgconn.Config, error) {

@@ -34,6 +34,7 @@ func Run(ctx context.Context, cfg *config.Config, out io.Writer) (isSound bool, 
 	ofClients := p.clientVisits(r, visits)
 	logins.run(ctx, ofClients)
 	r.tellOptional(ofClients, visits)
+	p.tellRefusedGuesses(r, slices.Concat(visits, ofClients))
 	r.tellUntested(slices.Concat(visits, ofClients))
 
 	tested := slices.Concat(visits, only(ofClients, (*visit).hasSucceeded))

@@ -24,16 +24,11 @@ type pair struct {
 
 // clientVisits returns the logins that clients would cause and that are not among done. It reports what cannot be tried.
 func (p *plan) clientVisits(r *report, done []*visit) (all []*visit) {
-	users := slices.Sorted(maps.Keys(p.cfg.Users))
-	if ofConsole := only(users, p.isConsoleUser); len(ofConsole) > 0 {
-		r.note("clients", "users of the console were not tested as applications: %s", some(ofConsole))
-	}
-	users = slices.DeleteFunc(users, p.isConsoleUser)
 	var pairs []pair
 	looksUp := false
 	for _, name := range slices.Sorted(maps.Keys(p.cfg.Databases)) {
 		db := p.cfg.Databases[name]
-		own := p.pairsOf(db, users)
+		own := p.pairsOf(db, p.applicationsOf(db))
 		pairs = append(pairs, own...)
 		if !isNamed(db) {
 			r.note("database "+name, "clients choose the name, so only %q was tested", p.databaseFor(db))
@@ -48,11 +43,13 @@ func (p *plan) clientVisits(r *report, done []*visit) (all []*visit) {
 			all = append(all, p.atEachHost(v, account{l.Database.Shard, l.User, l.Password}, p.databaseFor(l.Database))...)
 		}
 	}
+	p.noteConsoleUsers(r, pairs)
 	if looksUp || len(pairs) == 0 {
 		r.note("clients", "users that the settings do not list, such as those of auth_query, were not tested")
 	}
 	for _, c := range choose(r, pairs) {
 		v := visit{what: "database " + c.db.Name, isOptional: true, isTentative: c.isTentative, obstacle: c.obstacle}
+		v.isGuess = p.servesOnlyConsoleUsers(c.db)
 		all = append(all, p.atEachHost(v, c.account, p.databaseFor(c.db))...)
 	}
 	return withoutRepeats(all, done)

@@ -18,6 +18,8 @@ import (
 type plan struct {
 	cfg    *config.Config
 	shards map[string]*shardPlan
+	// The users of the settings are divided into those of admin_users and stats_users, and the others. Both lists are sorted.
+	consoleUsers, otherUsers []string
 	// sources are shared, so that keys are derived once and a password that is being changed is found out once.
 	sources  map[account]auth.Source
 	refusals auth.Refusals
@@ -41,7 +43,9 @@ type shardPlan struct {
 
 func newPlan(cfg *config.Config) *plan {
 	p := &plan{cfg: cfg, shards: map[string]*shardPlan{}, sources: map[account]auth.Source{}}
-	users := slices.Collect(maps.Keys(cfg.Users))
+	users := slices.Sorted(maps.Keys(cfg.Users))
+	p.consoleUsers = only(users, p.isConsoleUser)
+	p.otherUsers = slices.DeleteFunc(slices.Clone(users), p.isConsoleUser)
 	for name, s := range cfg.Shards {
 		secured := &tlsconf.Keeper{Make: tlsconf.Settings.ForServers}
 		p.shards[name] = &shardPlan{tls: secured, tlsErr: cfg.ApplyServerTLS(secured, s), standIn: s.MonitorDBName, rights: rights{users: slices.Clone(users)}}
@@ -85,6 +89,7 @@ func (p *plan) requiredVisits() (all []*visit) {
 		if user, password, dbname, ok := cfg.MonitorLogin(s); ok {
 			v := visit{what: "shard " + name, monitors: s, otherwise: cfg.MonitorDatabases(s, shard.MaxOtherwise), rights: &p.shards[name].rights}
 			v.isGuess = p.isConsoleUser(user) && s.MonitorUser == "" && !s.HasRoles()
+			v.isTentative = v.isGuess
 			all = append(all, p.atEachHost(v, account{name, user, password}, dbname)...)
 		}
 	}
@@ -114,10 +119,6 @@ func (p *plan) learn(visits []*visit) {
 			s.standbys = append(s.standbys, v.host)
 		}
 	}
-}
-
-func (p *plan) isConsoleUser(user string) bool {
-	return slices.Contains(p.cfg.Fencepost.AdminUsers, user) || slices.Contains(p.cfg.Fencepost.StatsUsers, user)
 }
 
 // isNamed reports whether the settings, and not each client, name the database on the server.

@@ -28,7 +28,7 @@ type visit struct {
 	monitors   *config.Shard // whose monitor's login this is; nil: another one
 	otherwise  []string      // databases to try if the target's is refused
 	unchecked  bool          // the host has the role any, and need not say what it is
-	isGuess    bool          // nothing needs this login: the shard has no monitors, and only a console user has a usable password
+	isGuess    bool          // a user of the console is tried for lack of another, and the server need not know it
 	// isOptional makes a failure a warning. The released program did not try this login, and its exit status stays.
 	isOptional bool
 	// isTentative is set if clients may never ask for this user in this database.
@@ -56,7 +56,7 @@ func (v *visit) run(ctx context.Context) {
 		return
 	}
 	if v.isGuess && refusesUser(err) {
-		v.said = "the server answers, and refuses this console user; there is no other plaintext password to test"
+		v.said = "the server answers, and refuses this console user"
 		return
 	}
 	if err != nil {
@@ -136,7 +136,7 @@ func (v *visit) logIn(ctx context.Context) (_ *backend.Login, first error) {
 			return dialInTime(ctx, t)
 		case unanswered != nil && refused && pgerr.Unsupported(said.Code):
 			return nil, fmt.Errorf("%w. %s", err, shard.NoRoleAdvice)
-		case !refused, said.Code == pgerr.InvalidPassword, auth.IsPasswordRefused(err):
+		case !refused, said.Code == pgerr.InvalidPassword, side.IsAccountRefused(err):
 			return nil, cmp.Or(first, err)
 		}
 		first = cmp.Or(first, err)
