@@ -96,7 +96,8 @@ func (r *blocker) advice(on server) string {
 		return "Find it in pg_prepared_xacts, and have its transaction manager finish it. " +
 			"Run COMMIT PREPARED or ROLLBACK PREPARED yourself only if you know the manager's decision: other databases may have committed their part."
 	case r.IsBackup():
-		return "Let the backup finish. It blocks only statements such as ALTER TABLE or TRUNCATE. Cancel such a statement, or others will queue behind it."
+		return "Let the backup finish. It blocks only statements such as ALTER TABLE or TRUNCATE. Cancel such a statement, or others will queue behind it. " +
+			fmt.Sprintf("To find it, run as a superuser on %s: SELECT pid, query FROM pg_stat_activity WHERE %d = ANY (pg_blocking_pids(pid));", r.Host, r.ServerPID)
 	case r.Kind == survey.ServerProcess && on.isPrimary:
 		return inspect + " If it is a vacuum to prevent wraparound, let it finish: it would only start again."
 	case r.Kind == survey.ServerProcess:

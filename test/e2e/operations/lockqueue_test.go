@@ -50,6 +50,19 @@ func queueBehindABackup(t *testing.T, n *pgcluster.Node) {
 	backup.Does(t, "COMMIT")
 }
 
+func queueWithoutPgLocks(t *testing.T, n *pgcluster.Node) {
+	l := newLockLab(t, n, Settings{})
+	l.SQL("REVOKE SELECT ON pg_locks FROM PUBLIC")
+	backup := l.hold("pg_dump", "LOCK stock IN ACCESS SHARE MODE")
+	l.migrate(l.Direct(), "ALTER TABLE stock ADD price int")
+	l.crowd()
+	page := LeadsWith(t, l.Pooler.Fencepost, `Clients of database transaction wait for a lock held by the application "pg_dump"`)
+	Mentions(t, "the status", page, "1. Let the backup finish", "To find it")
+	l.SQL("SELECT pg_cancel_backend(pid) FROM (" + regexp.MustCompile(`SELECT pid[^;]*`).FindString(page) + ") found")
+	l.victimsGoOn()
+	backup.Does(t, "COMMIT")
+}
+
 func queueInThePool(t *testing.T, n *pgcluster.Node) {
 	l := newLockLab(t, n, Settings{})
 	Must(t, l.hold("report", "TABLE stock").Send(Query("SELECT pg_sleep(600)")))

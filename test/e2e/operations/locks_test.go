@@ -112,6 +112,7 @@ func TestRootOfALockChain(t *testing.T) {
 		"no login":     rootCannotBeFound,
 
 		"queue behind a backup":   queueBehindABackup,
+		"queue without pg_locks":  queueWithoutPgLocks,
 		"queue in the pool":       queueInThePool,
 		"queue of another member": queueOfAnotherMember,
 		"queue of a view":         queueOfAView,
