@@ -14,6 +14,9 @@ import (
 // signLasts is how long an answer counts as a sign of life.
 const signLasts = 15 * time.Second
 
+// StandbyStreams is the only Row.SignOfLife that does not prove that the primary runs.
+const StandbyStreams = "a standby still has its replication connection, which can outlast a dead machine by wal_receiver_timeout"
+
 // sighting is the latest answer that another member has had from its primary.
 type sighting struct {
 	member string
@@ -43,7 +46,7 @@ func findSignOfLife(now time.Time, rows []election.HostRow, monitors map[role.Ho
 		isNews := func(at time.Time) bool { return at.After(w.since) && now.Sub(at) < signLasts }
 		switch {
 		case w.kind == monitor.Up && !w.late:
-			streams -= h.Last.Senders
+			streams -= h.Last.Senders + h.Last.PrimarySenders
 			if h.Last.Receiver != 0 {
 				streams++
 			}
@@ -57,15 +60,19 @@ func findSignOfLife(now time.Time, rows []election.HostRow, monitors map[role.Ho
 		}
 	}
 	if streams > 0 {
-		return "a standby still has its replication connection, which can outlast a dead machine by wal_receiver_timeout"
+		return StandbyStreams
 	}
 	return ""
 }
 
 // wayBack is the advice for a primary that is missing.
 func (e explainer) wayBack() string {
-	if e.signOfLife(time.Now()) != "" {
+	switch e.signOfLife(time.Now()) {
+	case "":
+		return "Bring that server back, or promote one of its standbys if it is down."
+	case StandbyStreams:
+		return "Check that server from another machine, and bring it back if it is down. Promote nothing yet: a standby may still be connected to it."
+	default:
 		return "That server seems to be running, so promote nothing: fencepost explain says why it cannot be used."
 	}
-	return "Bring that server back, or promote one of its standbys if it is down."
 }

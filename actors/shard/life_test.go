@@ -41,3 +41,14 @@ func TestSignsOfLife(t *testing.T) {
 		}
 	}
 }
+
+func TestStandbyOfAPromotedServerIsNoSignOfLife(t *testing.T) {
+	t.Parallel()
+	var promoted role.Observation
+	promoted.PrimarySenders = 1
+	rows := []election.HostRow{{Host: "a"}, {Host: "b", Last: promoted}, {Host: "c", Last: role.Observation{Receiver: 7}}}
+	watches := map[role.Host]*watched{"a": {kind: monitor.Garbled}, "b": {kind: monitor.Up}, "c": {kind: monitor.Up}}
+	if got := findSignOfLife(time.Now(), rows, watches, connections{}, sighting{}); got != "" {
+		t.Errorf("got %q", got)
+	}
+}

@@ -31,6 +31,8 @@ func (d shardDiagnosis) noPrimary() {
 	case len(d.reachedBy) > 0:
 		f.fact("The primary has answered %s within the last few seconds.", listNames(d.reachedBy))
 		f.step("Promote nothing. Check the network from this machine to the primary, and that the shard's hosts setting lists it.")
+	case d.SignOfLife == shard.StandbyStreams:
+		adviseWhileStandbyStreams(f)
 	case d.SignOfLife != "":
 		f.fact("The primary seems to be running: %s.", d.SignOfLife)
 		f.step("Promote nothing. Check the network from this machine to the primary, and that the shard's hosts setting lists it.")
@@ -56,6 +58,13 @@ func whyNoPrimary(r *shard.Row) string {
 	return r.View.Why
 }
 
+func adviseWhileStandbyStreams(f *Finding) {
+	f.fact("A standby still has its replication connection. So the primary is running, or it has died or frozen within the standby's wal_receiver_timeout (60 s by default).")
+	f.step("Promote nothing yet. Check from another machine whether the primary runs.")
+	f.step("If it runs, check its load, the network from this machine to it, and that the shard's hosts setting lists it.")
+	f.step("If it is down, start it again if you can: that loses no commits. Once you are sure that it stays down, a failover need not wait for that timeout.")
+}
+
 func (d shardDiagnosis) adviseOnDeadPrimary(f *Finding) {
 	switch {
 	case d.View.Hint != "": // It is the first step already.
@@ -66,7 +75,7 @@ func (d shardDiagnosis) adviseOnDeadPrimary(f *Finding) {
 	default:
 		f.step("Check from another machine that the primary is down, and that no other server was promoted. Then start it again if you can: that loses no commits.")
 		if slices.ContainsFunc(d.Hosts, func(h shard.HostRow) bool { return h.Last.Verdict == role.InRecovery && !h.Foreign }) {
-			f.step("Otherwise make sure that it stays stopped, keep its data, and promote a standby. Commits that the standby has not received will be missing. " +
+			f.step("If it cannot be started, make sure that it stays stopped, keep its data, and promote a standby. Commits that the standby has not received will be missing. " +
 				"Fencepost follows the promotion by itself.")
 		}
 	}

@@ -9,9 +9,11 @@ import (
 
 	"fencepost/actors/admin/prose"
 	"fencepost/actors/admin/survey"
+	"fencepost/actors/monitor"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/health"
 	"fencepost/cluster/readiness"
+	"fencepost/internal/role"
 )
 
 // A standby is far behind from either of these lags on. The time is that of the alert FencepostStandbyLags.
@@ -196,6 +198,20 @@ func (d shardDiagnosis) doubt() {
 		return
 	}
 	d.quoteProbes(f)
+	elected := d.Host(role.Host(d.View.Elected))
+	mayWorkForOthers := d.isCutOff || d.detour() != nil || len(d.reachedBy) > 0
+	hasVanished := d.State == health.Unhealthy && elected.Monitor != monitor.Up && !d.View.Unanswered.IsZero()
+	if hasVanished && !mayWorkForOthers { // A primary that dies without closing its connections stays elected.
+		switch d.SignOfLife {
+		case shard.StandbyStreams:
+			adviseWhileStandbyStreams(f)
+			return
+		case "":
+			f.step("Check the load of %s and the network to it.", d.View.Elected)
+			d.adviseOnDeadPrimary(f)
+			return
+		}
+	}
 	f.step("If this lasts, check the load of %s and the network to it.", d.View.Elected)
 	if len(d.Hosts) > 1 {
 		f.step("Do not promote a standby while the primary may still be running.")

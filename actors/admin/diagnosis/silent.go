@@ -49,7 +49,10 @@ func (d shardDiagnosis) adviseOnSilentHost(f *Finding, h *shard.HostRow) {
 	case h.Foreign, h.Role == election.Replica, d.Floor.Timeline == 1: // On the first timeline, the primary has had no predecessor.
 		f.step("Check that it runs as a standby, and that this machine can reach it.")
 	default:
-		f.step("If it was the primary, copy its data directory %s", save)
+		if d.View.Elected != "" {
+			f.fact("Writes go to the primary %s. This process does not know whether %s was the primary before it.", d.View.Elected, h.Host)
+		}
+		f.step("Copy the data directory of %s %s", h.Host, save)
 		f.step("If it is down, bring it back as a standby, not as a primary. If it runs, check the network to it, and whether it was promoted.")
 	}
 	f.step("If it is gone for good, remove it from Fencepost's hosts setting.")

@@ -55,7 +55,7 @@ func TestLostCommitsAreTheHeadline(t *testing.T) {
 	Same(t, "the command that is left", acknowledgeCommand.FindString(page), commands[1])
 	g.Command(commands[1])
 	page = LeadsWith(t, g.Pooler.Fencepost, "Shard main has a host that does not answer: "+second.Addr())
-	Mentions(t, "the status", page, "1. If it was the primary, copy its data directory before")
+	Mentions(t, "the status", page, "Writes go to the primary "+first.Addr(), "1. Copy the data directory of "+second.Addr())
 }
 
 // A member that was down during the failover learns of the loss, and one that was down during ACKNOWLEDGE learns of that.

@@ -43,7 +43,7 @@ func TestFailedProbeIsQuoted(t *testing.T) {
 		{"wrong name", offer(ca, func(c *x509.Certificate) { c.IPAddresses = []net.IP{{127, 0, 0, 2}} }), "not 127.0.0.1", "List"},
 		// The resolver refuses a label of this length without asking a server.
 		{"no address", listAs(strings.Repeat("x", 64) + ":5432"), "no such host", "Check the spelling"},
-		{"no route", listAs(FreeAddr(t)), "connection refused", "Promote nothing. Check the network"},
+		{"no route", listAs(FreeAddr(t)), "connection refused", "Promote nothing yet. Check from another machine"},
 	} {
 		c.stage()
 		t.Run(c.name, func(t *testing.T) {
