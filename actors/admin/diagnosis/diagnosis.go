@@ -63,6 +63,7 @@ func checkMember(s *survey.Survey, others []member) findings {
 	found.checkErrors(s.Errors, s.Shards, s.At)
 	found.tellWritesIfCutOff(s.Shards)
 	found.compareLogins(s, others)
+	found.excuseStart(s)
 	found.noteMembers(s.Fleet)
 	found.sort()
 	found.dropRepeats()

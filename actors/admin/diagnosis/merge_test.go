@@ -110,3 +110,14 @@ func TestTheConsoleIsThatOfTheFirstStep(t *testing.T) {
 		has(t, Diagnose(fleetSeenBy(self, 3, map[int]Summary{3: blocked})).Console, "member m02", "!m03")
 	}
 }
+
+func TestAStartIsOnlyANotice(t *testing.T) {
+	t.Parallel()
+	s := fleetSeenBy(1, 1, nil)
+	s.Fleet.Unknown = 2
+	s.Fleet.Members[0].Since = s.At
+	s.Shards = []survey.Shard{{Described: ask.Described{Name: "main", Row: &shard.Row{Name: "main", Hosts: make([]shard.HostRow, 1)}}}}
+	has(t, headlinesOf(s), "notice: This process is starting", "!critical")
+	s.At = s.At.Add(startTakes)
+	has(t, headlinesOf(s), "is cut off", "has no primary")
+}

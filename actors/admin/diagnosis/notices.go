@@ -80,3 +80,31 @@ func (d shardDiagnosis) noteSwitchedOver(move *story.Story) bool {
 	f.fact("The old primary %s does not answer yet. It must return as a standby.", move.From.Host)
 	return true
 }
+
+// startTakes is the time in which a new member normally finds the others and its primaries.
+const startTakes = 3 * time.Second
+
+// excuseStart replaces the findings about what a new member has merely not found yet. Anything that has failed stays.
+func (all *findings) excuseStart(s *survey.Survey) {
+	if s.Fleet == nil || !isStarting(s.Fleet, s.At) {
+		return
+	}
+	before := len(*all)
+	*all = slices.DeleteFunc(*all, func(f *Finding) bool {
+		isUntried := func(sh survey.Shard) bool { return sh.Name == f.Shard && awaitsFirstAnswers(sh.Row) }
+		return isAboutMissing(f) || f.stopsShard && slices.ContainsFunc(s.Shards, isUntried)
+	})
+	if len(*all) < before {
+		all.addNotice("This process is starting").fact("It is looking for the other members and for its primaries.")
+	}
+}
+
+func isStarting(d *cluster.Description, now time.Time) bool {
+	isOpening := !d.Open && !d.Ready && len(d.Members) == 0
+	return isOpening || slices.ContainsFunc(d.Members, func(m cluster.MemberRow) bool { return m.Self && now.Sub(m.Since) < startTakes })
+}
+
+func awaitsFirstAnswers(r *shard.Row) bool {
+	hasFailed := slices.ContainsFunc(r.Hosts, func(h shard.HostRow) bool { return h.MonitorErr != "" })
+	return r.View.Hint == "" && r.Held.Candidate == "" && !hasFailed
+}
