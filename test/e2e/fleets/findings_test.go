@@ -152,15 +152,17 @@ func TestHealthChecksOfTheFleetPortAreNoMembers(t *testing.T) {
 	Same(t, "findings in\n"+page, strings.Count(page, "What to do"), 0)
 }
 
-func TestUnfinishedScrapeDoesNotFailAShutdown(t *testing.T) {
+func TestUnfinishedHTTPRequestDoesNotFailAShutdown(t *testing.T) {
 	t.Parallel()
 	m := StartFleet(t, fleet.Config{Members: 1}).Members[0]
 	c, err := net.Dial("tcp", m.HTTP)
 	Must(t, err)
 	defer c.Close()
-	_, err = io.WriteString(c, "GET /metrics HTTP/1.1\r\n")
+	_, err = io.WriteString(c, "GET /debug/pprof/profile?seconds=100 HTTP/1.1\r\nHost: localhost\r\n\r\n")
 	Must(t, err)
-	_, err = m.Get(t.Context(), "/healthz") // The first connection has been accepted by then.
-	Must(t, err)
+	Await(t, "the request runs", func() bool {
+		stacks, _ := m.Get(t.Context(), "/debug/pprof/goroutine?debug=1")
+		return strings.Contains(stacks, "net/http/pprof.Profile")
+	})
 	Must(t, m.Stop())
 }

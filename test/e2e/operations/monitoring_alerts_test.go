@@ -5,6 +5,7 @@ package operations
 import (
 	"cmp"
 	"crypto/x509"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -111,6 +112,25 @@ func TestMonitoringAlerts(t *testing.T) {
 		t.Log(alerts, "after", time.Since(began).Round(time.Second))
 		rules = regexp.MustCompile("alert: Fencepost("+alerts+")").ReplaceAllString(rules, "")
 	}
+	var mend func()
+	stage("WriteSettingsDiffer|SettingsDiffer|CannotJoin", func() {
+		second, third := l.Members[1], l.Members[2]
+		right := map[*fleet.Member]string{second: File(t, second.File), third: File(t, third.File)}
+		reload := func(m *fleet.Member, text string) {
+			Must(t, m.Rewrite(text))
+			_, err := m.Console(ctx, "RELOAD")
+			Must(t, err)
+		}
+		mend = func() {
+			for m, text := range right {
+				reload(m, text)
+			}
+		}
+		reload(second, strings.NewReplacer(`"hold"`, `"follow"`, `"0s"`, `"1h"`).Replace(right[second]))
+		reload(third, strings.Replace(right[third], fleet.Key, base64.StdEncoding.EncodeToString(make([]byte, 32)), 1))
+	})
+	mend()
+	Await(t, "the alerts have ended", func() bool { return len(series("ALERTS")) == 0 })
 	stage("ClientsWait|PoolSaturated|ClientLimitNear|CertificateExpires|FleetSplit|StandbyLags", func() {
 		standby, receives := l.Servers[1], true
 		Must(t, standby.Configure(map[string]string{"primary_conninfo": ""}))
