@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"fencepost/soak/ledger"
@@ -55,6 +56,12 @@ type lab struct {
 	bouncers          []*bouncer       // only in that arm
 	replaced          int              // how many turns nextInTurn has given out
 	balancer          string           // HAProxy's address
+	prometheus        string           // its address
+	alerted           []string         // the alerts that have been recorded
+
+	// oldHTTPPort is that of the member that runs the last release, or 0. It is not watched, because that version reports every restart
+	// as a missing member, and exits with 1 if a request arrives as it stops.
+	oldHTTPPort atomic.Int64
 
 	load          sync.WaitGroup
 	stopLoad      func()
@@ -99,6 +106,7 @@ func (l *lab) start(ctx context.Context) {
 		l.startBalancer(ctx)
 	} else {
 		l.startBalancer(ctx)
+		l.startPrometheus(ctx)
 		l.addMembers(ctx, fleetSize)
 	}
 	l.say("seed %d, grace %v, linger %v, lifetime %v", l.options.Seed, grace, l.linger, l.lifetime())

@@ -50,6 +50,9 @@ func (l *lab) startLoad(ctx context.Context) {
 	for _, a := range applications {
 		l.load.Go(func() { l.drive(ctx, a) })
 	}
+	if !l.options.PgBouncer {
+		l.load.Go(func() { l.watchHeadlines(ctx) })
+	}
 	l.startCensus(ctx)
 	l.startWorkers(ctx)
 }

@@ -30,6 +30,8 @@ func (l *lab) reserveMachines() {
 	l.vacant = slices.Clone(l.machines)
 }
 
+func (l *lab) runsOldVersion(on machine) bool { return l.oldHTTPPort.Load() == int64(on.httpPort) }
+
 func (l *lab) vacate(m *member) { l.vacant = append(l.vacant, m.machine) }
 
 // member is a machine with the process that serves it at present.
@@ -104,7 +106,9 @@ func (l *lab) lay(m *member, binary string) {
 	for name, value := range m.variables {
 		config.Env = append(config.Env, fmt.Sprintf("%s=%v", name, value))
 	}
+	l.oldHTTPPort.CompareAndSwap(int64(m.machine.httpPort), 0)
 	if binary == l.released { // It needs a numbered file of its own.
+		l.oldHTTPPort.Store(int64(m.machine.httpPort))
 		config.File = ""
 		config.Settings["fleet"]["peer_id"] = 1
 		removeUnknown(binary, config.Settings)
@@ -135,6 +139,7 @@ func (l *lab) awaitExit(ctx context.Context, f *product.Fencepost) {
 
 // awaitFleet waits for what the manual requires before the next restart.
 func (l *lab) awaitFleet(ctx context.Context) {
+	l.listTargets()
 	for _, m := range l.members {
 		await(ctx, m.Name+" is ready and shows all members as alive", func() bool {
 			try.To(m.Process().Alive())
@@ -159,7 +164,7 @@ func (l *lab) pagesNotGreen(ctx context.Context) (headlines []string) {
 			page := try.Get(m.Get(ctx, "/"))
 			headline, _, _ := strings.Cut(page, "\n")
 			// The page rightly recalls the errors of a failover. Any present problem would have the headline instead.
-			recallsFailover := time.Since(l.failedOverAt) < time.Minute && strings.Contains(headline, "got an error in the last minute")
+			recallsFailover := time.Since(l.failedOverAt) < time.Minute && tellsOfPast.MatchString(headline)
 			if strings.Contains(page, "What to do:") && !recallsFailover {
 				headlines = append(headlines, m.Name+": "+headline)
 			}

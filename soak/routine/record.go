@@ -52,6 +52,8 @@ type stage struct {
 	pause         time.Duration // the longest for which a switchover had to keep writes waiting
 	logins        logins
 	pagesNotGreen []string
+	alerts        []string
+	headlines     []string // that called for action while the stage lasted
 }
 
 // subscription is one session of a listener. It must receive the notifications from firstDue to lastDue, and may receive more.

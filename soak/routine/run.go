@@ -97,5 +97,8 @@ func (l *lab) beginStage(name string, p promise) {
 func (l *lab) finishStage(ctx context.Context) {
 	l.awaitTurns(ctx)
 	pages := l.pagesNotGreen(ctx)
+	if !l.options.PgBouncer {
+		l.checkAlerts(ctx)
+	}
 	l.say("  %s", l.record.finish(pages, l.countLogins()))
 }

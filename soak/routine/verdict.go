@@ -84,6 +84,7 @@ func (s *stage) problems(clients []*client) (p figures.Problems) {
 	for _, headline := range s.pagesNotGreen {
 		p = append(p, "a status page is not green: "+headline)
 	}
+	p = append(p, s.alarms()...)
 	for _, c := range clients {
 		if !s.promise.covers(c) {
 			continue

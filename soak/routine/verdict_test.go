@@ -80,6 +80,8 @@ func TestVerdictCatchesEachFault(t *testing.T) {
 		{"no notification", func(s sample) { s.receive() }, always, "notification 3"},
 		{"storm of logins", func(s sample) { s.finish(nil, logins{other: maxLogins + 1}) }, always, "server logins"},
 		{"storm of catalog reads", func(s sample) { s.finish(nil, logins{catalog: 10 * maxLogins}) }, always, "logins for catalogs"},
+		{"alert", func(s sample) { s.addAlert("FencepostNoPrimary") }, always, "an alert was raised"},
+		{"headline", func(s sample) { s.addHeadline("Shard main has no primary") }, always, "was alarming"},
 		{"status page", func(s sample) { s.finish([]string{"The fleet has 2 of 3 members"}, logins{}) }, always, "not green"},
 		{"step that fails", func(s sample) { s.addTrouble(broken) }, always, "broken"},
 	} {

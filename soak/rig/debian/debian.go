@@ -30,6 +30,9 @@ var PgBouncer = Program{Name: "pgbouncer", Path: "usr/sbin/pgbouncer", Version: 
 // HAProxy is the load balancer.
 var HAProxy = Program{Name: "haproxy", Path: "usr/sbin/haproxy", Version: "-v", Oldest: [2]int{2, 4}}
 
+// Prometheus evaluates alert rules.
+var Prometheus = Program{Name: "prometheus", Path: "usr/bin/prometheus", Version: "--version", Oldest: [2]int{2, 26}}
+
 // Program is a program of a package that is named like it.
 type Program struct {
 	Name    string // of the package and of the file
