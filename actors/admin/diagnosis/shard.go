@@ -202,6 +202,7 @@ func (d shardDiagnosis) doubt() {
 	mayWorkForOthers := d.isCutOff || d.detour() != nil || len(d.reachedBy) > 0
 	hasVanished := d.State == health.Unhealthy && elected.Monitor != monitor.Up && !d.View.Unanswered.IsZero()
 	if hasVanished && !mayWorkForOthers { // A primary that dies without closing its connections stays elected.
+		f.Urgency = Outage
 		switch d.SignOfLife {
 		case shard.StandbyStreams:
 			adviseWhileStandbyStreams(f)
