@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"fencepost/actors/admin/diagnosis"
+	"fencepost/actors/admin/show"
 	"fencepost/actors/shard/story"
 	"fencepost/internal/reads"
 )
@@ -33,5 +35,17 @@ func TestTimeLineFitsAPhone(t *testing.T) {
 		if start := x - shareBeforeAnchor[text[2]]*length; start < 0 || start+length > phone.width {
 			t.Errorf("%q reaches from %.0f to %.0f", text[3], start, start+length)
 		}
+	}
+}
+
+func TestFleetTableMarksTheMemberThatSuffers(t *testing.T) {
+	found := []*diagnosis.Finding{{}, {Members: []string{"m2"}}}
+	member := func(name string) show.Row {
+		return show.Row{"member": name, "round_trip_ms": "1", "last_heard_ms": "1"}
+	}
+	html, err := Render("section of the fleet", &Status{Findings: found, Fleet: []show.Row{member("m1"), member("m2")}})
+	first, second, _ := strings.Cut(string(html), ">m2<")
+	if err != nil || strings.Contains(first, "#finding") || !strings.Contains(second, "#finding-1") {
+		t.Errorf("%v in %s", err, html)
 	}
 }

@@ -31,6 +31,22 @@ func (s *Status) Sections() []string {
 	return sections
 }
 
+// PlacedFinding is a finding with its index in Status.Findings.
+type PlacedFinding struct {
+	*diagnosis.Finding
+	Place int
+}
+
+// WorstAt returns the most urgent finding of a member, or nil. A headline names only a few members, so the fleet's table shows the rest.
+func (s *Status) WorstAt(member string) *PlacedFinding {
+	for i, f := range s.Findings {
+		if slices.Contains(f.Members, member) {
+			return &PlacedFinding{f, i}
+		}
+	}
+	return nil
+}
+
 // tone is the class that gives a severity its colour.
 func tone(severity diagnosis.Severity) story.Tone {
 	return map[diagnosis.Severity]story.Tone{diagnosis.Critical: story.Away, diagnosis.Warning: story.Doubted, diagnosis.Notice: story.Reads}[severity]
