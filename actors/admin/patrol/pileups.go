@@ -1,10 +1,10 @@
 package patrol
 
 const (
-	// leastPileUp is the number of slow statements from which their server is queried for locks. One alone is usually a report.
-	leastPileUp = 2
 	// mostPause is the most rounds between two checks of statements that were merely slow.
-	mostPause = 30
+	mostPause = 10
+	// forgetAfter is how many rounds without a check end the back-off. It outlasts a statement, or each short report would cost a check.
+	forgetAfter = 60
 )
 
 // pileUps decides when slow statements are checked for locks. Only the server knows whether they wait, so a member that always runs
@@ -16,11 +16,10 @@ type pileUps struct {
 }
 
 func (p *pileUps) isDue(round, slow int) bool {
-	if slow < leastPileUp {
-		*p = pileUps{}
+	if slow == 0 {
 		return false
 	}
-	if slow > p.most {
+	if slow > p.most || round >= p.next+forgetAfter {
 		*p = pileUps{most: slow}
 	}
 	return round >= p.next

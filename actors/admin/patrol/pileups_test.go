@@ -8,13 +8,14 @@ import (
 func TestSlowStatementsAreCheckedLessAndLessOften(t *testing.T) {
 	var p pileUps
 	var checked []int
-	for round, slow := range slices.Concat(slices.Repeat([]int{1}, 10), slices.Repeat([]int{2}, 100), []int{3}) {
+	reports := slices.Repeat([]int{1, 0}, 20)
+	for round, slow := range slices.Concat(reports, []int{2}, make([]int, 69), []int{1, 1, 1}) {
 		if p.isDue(round, slow) {
 			p.checked(round)
 			checked = append(checked, round)
 		}
 	}
-	if want := []int{10, 12, 16, 24, 40, 70, 100, 110}; !slices.Equal(checked, want) {
+	if want := []int{0, 2, 6, 14, 24, 34, 40, 110, 112}; !slices.Equal(checked, want) {
 		t.Errorf("checks in the rounds %v, want %v", checked, want)
 	}
 }
