@@ -74,7 +74,7 @@ type Sample struct {
 }
 
 // History keeps two samples, so that an average always covers one to two periods, as in PgBouncer. It also counts the console's own
-// Add of SHOW STATS. It is safe for any goroutine.
+// row of SHOW STATS. It is safe for any goroutine.
 type History struct {
 	mu           sync.Mutex // guards what follows
 	older, newer *Sample

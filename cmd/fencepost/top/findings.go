@@ -52,7 +52,13 @@ func (m *model) worstFinding(width, room int) (lines []line) {
 		}
 	}
 	more := "Run fencepost explain for all steps"
-	if others := len(m.findings) - 1; others > 0 {
+	others := 0
+	for _, f := range m.findings[1:] {
+		if diagnosis.Severity(f["severity"]) != diagnosis.Notice {
+			others++
+		}
+	}
+	if others > 0 {
 		more += ", and for " + prose.Count(others, "more problem")
 	}
 	return append(lines, line{more + ".", plain.Dim(true)})
