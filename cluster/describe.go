@@ -51,9 +51,8 @@ type MemberRow struct {
 	Servers   uint32
 	Draining  bool
 	Admin     string
-	// SettingsDiffer: it does not have the settings this member has. Differs says which, once it has answered.
-	SettingsDiffer bool
-	Differs        []string
+	// Differs has the settings in which it should agree with this member and does not, once it has answered.
+	Differs []string
 	// Shares are sorted by server. There are none for a member that is not alive, or that runs without fleet_max_server_connections.
 	Shares []ShareRow
 	// SharesFindings is false for version 0.4, whose silence says nothing about its health.
@@ -134,7 +133,6 @@ func (f *fleet) memberRows(now time.Time) []MemberRow {
 			Member: m.Member, Self: m.self, Address: m.node.addr.String(), State: m.state, Since: m.since, Version: m.Version, Boot: m.Boot.String(),
 			PeerID: m.PeerID, RoundTrip: m.trip, LastHeard: m.heard, Clients: m.clients, Servers: m.servers, Draining: m.Draining,
 			Admin: m.Admin, Differs: slices.Clone(m.differs),
-			SettingsDiffer: f.hasOtherDigest(m) && !m.agrees,
 			SharesFindings: m.SharesFindings, Summary: f.summaryOf(now, m),
 		}
 		if !m.node.addr.IsValid() {

@@ -54,7 +54,6 @@ type member struct {
 	alike    map[string]string // its SetSettings.Alike, as far as they are known
 	asked    digests           // of the settings that it was asked about last
 	differs  []string          // settings in which it differs
-	agrees   bool              // it has answered, and differs only in settings that may differ
 }
 
 // How long, and how many, members that are gone are remembered: to join them again, and for people.

@@ -378,14 +378,14 @@ func TestSettingsThatDiffer(t *testing.T) {
 		proxies[1].send(&SetLoad{Clients: 12, Servers: 3})
 		eventually(t, 30*time.Second, "told", func() bool { return len(proxies[0].row("m1").Differs) > 0 && proxies[0].row("m1").Clients == 12 })
 		r := proxies[0].row("m1")
-		if want := `shards.main.hosts: "10.0.0.1:5432" here, "10.0.0.2:5432" there`; !r.SettingsDiffer || len(r.Differs) != 1 || r.Differs[0] != want {
+		if want := `shards.main.hosts: "10.0.0.1:5432" here, "10.0.0.2:5432" there`; len(r.Differs) != 1 || r.Differs[0] != want {
 			t.Errorf("%+v", r)
 		}
 		if !r.Draining || r.Servers != 3 || r.RoundTrip == 0 || r.PeerID != 2 || r.Version != "v1" || r.State != Alive {
 			t.Errorf("%+v", r)
 		}
 		proxies[1].send(&SetSettings{Settings: map[string]string{"shards.main.hosts": "10.0.0.1:5432", "evidence_ttl": "3s"}})
-		eventually(t, 30*time.Second, "the same", func() bool { r := proxies[0].row("m1"); return !r.SettingsDiffer && r.Differs == nil })
+		eventually(t, 30*time.Second, "the same", func() bool { r := proxies[0].row("m1"); return r.Differs == nil })
 		closeAll(proxies)
 	})
 }
@@ -397,7 +397,7 @@ func TestSettingsThatMayDiffer(t *testing.T) {
 		proxies[0].send(&SetSettings{Settings: map[string]string{"size": "3"}, MayDiffer: []string{"size"}})
 		proxies[1].send(&SetSettings{Settings: map[string]string{"size": "5"}})
 		time.Sleep(30 * time.Second)
-		if lenient, strict := proxies[0].row("m1"), proxies[1].row("m0"); lenient.SettingsDiffer || !strict.SettingsDiffer {
+		if lenient, strict := proxies[0].row("m1"), proxies[1].row("m0"); lenient.Differs != nil || strict.Differs == nil {
 			t.Errorf("where it may differ: %+v; where it may not: %+v", lenient, strict)
 		}
 	})

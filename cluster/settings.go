@@ -30,7 +30,7 @@ func digestOf(settings map[string]string) uint64 {
 }
 
 // settingsRows answers settingsVerb. A row of the second set has an empty third column, for which version 0.4 skips it. What does not
-// fit into a message is left out, beginning with the databases, and is then not compared.
+// fit into a message is left out, beginning with the local settings and the databases, and is then not compared.
 func (f *fleet) settingsRows() (rows [][]string) {
 	const rowOverhead = 16
 	room := maxMessage - 1024
@@ -38,7 +38,16 @@ func (f *fleet) settingsRows() (rows [][]string) {
 		rows = append(rows, []string{k, f.settings[k]})
 		room -= len(k) + len(f.settings[k]) + rowOverhead
 	}
-	for _, k := range slices.Backward(slices.Sorted(maps.Keys(f.alike))) {
+	var local, common []string
+	for _, k := range slices.Sorted(maps.Keys(f.alike)) {
+		if drift.IsLocal(k) {
+			local = append(local, k)
+		} else {
+			common = append(common, k)
+		}
+	}
+	slices.Reverse(common)
+	for _, k := range slices.Concat(common, local) {
 		room -= len(k) + len(f.alike[k]) + rowOverhead
 		if room < 0 {
 			break
@@ -81,7 +90,6 @@ func (f *fleet) compareSettings(m *member) {
 		}
 	case m.asked != theirs && m.state == Alive && f.link != nil:
 		m.asked = theirs
-		m.agrees = false
 		f.requestID++
 		f.requests[f.requestID] = &request{deadline: time.Now().Add(defaultTimeout), settings: m}
 		f.post(m, &message{kind: requestMessage, request: f.requestID, left: defaultTimeout, verb: settingsVerb})
@@ -110,7 +118,7 @@ func (f *fleet) settingsArrived(m *member, rows [][]string) {
 	maps.Copy(own, f.settings)
 	for k, v := range f.alike {
 		_, isInFirstSet := own[k]
-		if other, isKnown := m.alike[k]; isKnown && !isInFirstSet {
+		if other, isKnown := m.alike[k]; isKnown && !isInFirstSet && !drift.IsLocal(k) {
 			own[k], theirs[k] = v, other
 		}
 	}
@@ -137,8 +145,7 @@ func (f *fleet) listDiffering(m *member, own, theirs map[string]string) {
 		}
 		m.differs = append(m.differs, fmt.Sprintf("%s: %s here, %s there", k, shown(ours, here), shown(other, there)))
 	}
-	m.agrees = len(m.differs) == 0
-	if !m.agrees {
+	if len(m.differs) > 0 {
 		f.cfg.Log.Warn().Str("member", m.Member).Strs("settings", m.differs).Msg("fleet: a member's settings differ")
 	}
 }
@@ -194,7 +201,7 @@ func (f *fleet) differencesFamily() metrics.Family {
 	var risky, other float64
 	for _, d := range f.differences {
 		switch {
-		case !d.HasSettled(time.Now()):
+		case !d.HasSettled(time.Now()), drift.IsLocal(d.Key):
 		case d.RisksData():
 			risky++
 		default:

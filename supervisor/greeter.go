@@ -285,11 +285,12 @@ func (g *greeter) NoteError(e *pgerr.Error) { g.l.s.sentErrors.Add(g.who, e) }
 
 // noteFailedHandshake names an expired certificate, because the alert of a client that rejects it often cannot be read.
 func (g *greeter) noteFailedHandshake(err error) {
-	reason := err.Error()
+	failure := pgerr.HandshakeFailed(err.Error())
 	if expiry := g.l.s.clientTLS.Expires(); !expiry.IsZero() && expiry.Before(time.Now()) {
-		reason = "Fencepost's certificate expired on " + expiry.UTC().Format(time.DateOnly)
+		failure = pgerr.HandshakeFailed("Fencepost's certificate expired on " + expiry.UTC().Format(time.DateOnly)).
+			WithHint("Renew the certificate in client_tls_cert_file on this machine, and run RELOAD; on the admin console. Connected clients stay connected.")
 	}
-	g.NoteError(pgerr.HandshakeFailed(reason))
+	g.NoteError(failure)
 }
 
 func (g *greeter) refuse(e *pgerr.Error) {

@@ -2,6 +2,7 @@ package supervisor
 
 import (
 	"cmp"
+	"net"
 	"slices"
 
 	"fencepost/actors/admin/survey"
@@ -20,7 +21,25 @@ func (s *Fencepost) Events() uint64 { return s.sentErrors.Added() + s.changes.Lo
 // LoginTrials implements survey.Process.
 func (s *Fencepost) LoginTrials() *survey.LoginTrials { return s.loginTrials }
 
-// trialTarget takes the address and the password from this member's settings, so another member cannot have a password sent elsewhere.
+// Pauses implements survey.Process.
+func (s *Fencepost) Pauses() (all []survey.Pause) {
+	for _, row := range s.tree.orders.Pauses() {
+		all = append(all, survey.Pause(row))
+	}
+	return all
+}
+
+// trialHost reports whether this member's settings or sources list the host. An empty one stands for the first in the settings.
+func trialHost(host string, section *config.Shard, handle *shard.Shard) (string, bool) {
+	if len(section.Hosts) == 0 {
+		name, port, err := net.SplitHostPort(host)
+		return host, err == nil && handle.Has(auth.Server{Host: name, Port: port})
+	}
+	host = cmp.Or(host, section.Hosts[0].Addr)
+	return host, slices.ContainsFunc(section.Hosts, func(h config.Host) bool { return h.Addr == host })
+}
+
+// trialTarget uses only this member's own hosts and passwords, so another member cannot have a password sent elsewhere.
 func (s *Fencepost) trialTarget(login survey.Login) (backend.Target, bool) {
 	r := &routes{s: s, cfg: s.Config()}
 	section := r.cfg.Shards[login.Shard]
@@ -29,8 +48,8 @@ func (s *Fencepost) trialTarget(login survey.Login) (backend.Target, bool) {
 	if section == nil || handle == nil {
 		return backend.Target{}, false
 	}
-	host := cmp.Or(login.Host, section.Hosts[0].Addr)
-	if !slices.ContainsFunc(section.Hosts, func(h config.Host) bool { return h.Addr == host }) {
+	host, isListed := trialHost(login.Host, section, handle)
+	if !isListed {
 		return backend.Target{}, false
 	}
 	target := backend.Target{Host: host, Name: handle.NameOf(host), TLS: s.serverTLS.of(login.Shard), Tune: tune(&r.cfg.Fencepost),

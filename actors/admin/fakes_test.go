@@ -164,6 +164,8 @@ func (p *process) Logins() survey.Logins {
 func (p *process) StatementBytes() int64 { return 4096 }
 
 // Catalogs has one database that is known, and one whose look has failed.
+func (p *process) Pauses() []survey.Pause { return nil }
+
 func (p *process) LoginTrials() *survey.LoginTrials { return nil }
 
 func (p *process) LockChecks() *survey.LockChecks { return nil }

@@ -160,9 +160,9 @@ func description(now time.Time) cluster.Description {
 			{Member: "a", Self: true, Address: "10.0.1.1:7946", Version: "0.1.0", Boot: boot(1), PeerID: 1, LastHeard: now, Clients: 6, Servers: 4,
 				Shares: []cluster.ShareRow{{Server: "10.0.0.1:5433", Demand: 3, Share: 11}, {Server: "10.0.0.2:5433", Demand: 2, Share: 2}}},
 			{Member: "b", Address: "10.0.1.2:7946", Version: "0.2.0", Boot: boot(2), PeerID: 2, RoundTrip: 1234567, LastHeard: now.Add(-70 * time.Millisecond),
-				Clients: 8, Servers: 3, Draining: true, SettingsDiffer: true, Differs: []string{`shards.main.hosts: "x" here, "y" there`},
+				Clients: 8, Servers: 3, Draining: true, Differs: []string{`shards.main.hosts: "x" here, "y" there`},
 				Shares: []cluster.ShareRow{{Server: "10.0.0.1:5433", Demand: 1, Share: 9}, {Server: "10.0.0.2:5433", Demand: 25, Share: 18}}},
-			{Member: "c", Address: "10.0.1.3:7946", State: cluster.Dead, Version: "0.1.0", Boot: boot(3), LastHeard: now.Add(-time.Minute), SettingsDiffer: true},
+			{Member: "c", Address: "10.0.1.3:7946", State: cluster.Dead, Version: "0.1.0", Boot: boot(3), LastHeard: now.Add(-time.Minute)},
 		},
 		Evidence: []cluster.EvidenceRow{
 			{Shard: "main", Host: "10.0.0.1:5433", Member: "a", Boot: boot(1), Self: true, Observation: at("10.0.0.1:5433", role.Writable, 7), Age: 40 * time.Millisecond,

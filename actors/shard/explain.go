@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/health"
@@ -27,7 +28,10 @@ type explainer struct {
 // InCommand is a shard's name as the console takes it. The list of hosts that names a database's own shard needs quotes, and so
 // does a name in which a comment would begin.
 func InCommand(name string) string {
-	if !strings.ContainsAny(name, ":,/ ") && !strings.Contains(name, "--") {
+	needsQuotes := func(r rune) bool {
+		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("_.-$", r)
+	}
+	if !strings.ContainsFunc(name, needsQuotes) && !strings.Contains(name, "--") && !strings.EqualFold(name, "fleet") {
 		return name
 	}
 	return `"` + strings.ReplaceAll(name, `"`, `""`) + `"`

@@ -112,3 +112,14 @@ func TestPauseBeforeTheFirstElection(t *testing.T) {
 		})
 	}
 }
+
+func TestStoryOfAPauseIsPlanned(t *testing.T) {
+	inPlace(t, settings(hostA, hostB), func(p *place) {
+		p.healthy()
+		p.wantPaused("planned", true)
+		p.wantElected("")
+		if stories := p.shard.Stories.Stories(); len(stories) != 1 || !stories[0].WasPlanned {
+			t.Errorf("stories: %+v", stories)
+		}
+	})
+}

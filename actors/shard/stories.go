@@ -33,6 +33,9 @@ func recordView(a *decider, now time.Time, v *View, rows []election.HostRow) {
 	if s := a.cfg.Shard.Stories.Decided(now, p, why, doubted, hosts); s != nil && a.cfg.Tracer != nil {
 		traceStory(a.cfg.Tracer, s)
 	}
+	if v.Why == WhySwitchover {
+		a.cfg.Shard.Stories.NotePlanned()
+	}
 }
 
 func recordReport(b *story.Book, now time.Time, m *evidence.PeerObserved) {

@@ -40,6 +40,7 @@ type Value struct {
 const (
 	Shards    = "shards"
 	Databases = "databases"
+	Users     = "users"
 	Separator = "\n"
 	Present   = "present"
 	Absent    = "missing"
@@ -51,6 +52,18 @@ func (d Difference) Setting() string {
 		return ""
 	}
 	return d.Key[strings.LastIndexByte(d.Key, '.')+1:]
+}
+
+// IsLocal reports whether a key is that of a size or of users. Members may differ in these on purpose, so that is no problem in itself.
+func IsLocal(key string) bool {
+	section, setting, _ := strings.Cut(key, ".")
+	switch section {
+	case "fencepost":
+		return setting == "default_pool_size" || strings.HasPrefix(setting, "max_")
+	case Databases:
+		return strings.HasSuffix(setting, ".pool_size")
+	}
+	return section == Users
 }
 
 // RisksData reports whether the members can disagree about where writes go.
@@ -101,6 +114,7 @@ func tabulate(members []Member) table {
 	}
 	t.splitList(Shards, members)
 	t.splitList(Databases, members)
+	t.splitList(Users, members)
 	return t
 }
 
@@ -131,8 +145,8 @@ func (t table) splitList(list string, members []Member) {
 // hasMovedFrom reports whether a member has another value than before. One that comes or goes does not count, or a fleet that keeps
 // scaling would hide a difference for ever.
 func (d Difference) hasMovedFrom(earlier Difference) bool {
-	before := earlier.byMember()
-	now := d.byMember()
+	before := earlier.ByMember()
+	now := d.ByMember()
 	for _, member := range slices.Sorted(maps.Keys(now)) {
 		if was, isKnown := before[member]; isKnown && was != now[member] {
 			return true
@@ -141,7 +155,8 @@ func (d Difference) hasMovedFrom(earlier Difference) bool {
 	return false
 }
 
-func (d Difference) byMember() map[string]string {
+// ByMember has the value of each member that knows the setting.
+func (d Difference) ByMember() map[string]string {
 	texts := map[string]string{}
 	for _, v := range d.Values {
 		for _, member := range v.Members {

@@ -20,8 +20,12 @@ var (
 	alikeInFleet    = []string{"isolated", "fleet_max_db_connections", "fleet_max_server_connections"}
 )
 
-// Alike returns the settings that the members of a fleet should have in common, under keys such as "shards.main.on_promotion". The keys
-// "shards" and "databases" have the names of those sections, one on each line. It needs a fleet.
+// localLimits may suit each machine. They are compared only to explain why one member fails alone; drift.IsLocal must know them.
+var localLimits = []string{"default_pool_size", "max_client_conn", "max_server_connections", "max_db_connections", "max_user_connections",
+	"max_db_client_connections", "max_user_client_connections"}
+
+// Alike returns the settings that the members of a fleet compare, under keys such as "shards.main.on_promotion". The keys
+// "shards", "databases" and "users" have the names of those sections, one on each line. It needs a fleet.
 func (c *Config) Alike() map[string]string {
 	all := map[string]string{
 		"shards":    strings.Join(slices.Sorted(maps.Keys(c.Shards)), "\n"),
@@ -35,6 +39,10 @@ func (c *Config) Alike() map[string]string {
 		}
 	}
 	add("fencepost", &c.Fencepost, fencepostSettings, alikeInFencepost)
+	add("fencepost", &c.Fencepost, fencepostSettings, localLimits)
+	if !c.looksUp() { // Otherwise a user need not be listed.
+		all["users"] = strings.Join(sortedKeys(c.Users), "\n")
+	}
 	add("fleet", c.Fleet, fleetSettings, alikeInFleet)
 	if c.Fleet.MaxDBConnections > 0 { // Only then does the size divide a limit.
 		add("fleet", c.Fleet, fleetSettings, []string{"fleet_size"})
@@ -46,6 +54,7 @@ func (c *Config) Alike() map[string]string {
 	for name, db := range c.Databases {
 		add("databases."+name, db, databaseSettings, alikeInDatabase)
 		all["databases."+name+".dbname"] = cmp.Or(db.DBName, name)
+		all["databases."+name+".pool_size"] = formatValue(db.PoolSize.Or(c.Fencepost.DefaultPoolSize))
 	}
 	return all
 }

@@ -67,4 +67,6 @@ func TestEveryErrorChangesTheHeadline(t *testing.T) {
 	}
 }
 
+func (*quietProcess) Pauses() []survey.Pause { return nil }
+
 func (*quietProcess) LoginTrials() *survey.LoginTrials { return nil }

@@ -84,8 +84,8 @@ func blamePrimary(found findings, sh *survey.Shard, s *survey.Survey) {
 func (all *findings) compareLogins(s *survey.Survey, others []member) {
 	for _, f := range *all {
 		if f.refusesClients && len(others) > 0 && !slices.ContainsFunc(others, func(m member) bool { return m.has(f) }) {
-			// Only the client knows its password, so no trial can tell.
-			f.Steps = slices.Insert(f.Steps, 0, "No other member reports this. If the same clients can log in there, compare the user's password, "+
+			// Only the client knows its password, so no trial can tell. The client is the likelier cause, so this step is last.
+			f.step("No other member reports this. If the same clients can log in there, compare the user's password, " +
 				"auth_file and auth_hba_file of this member with theirs, and run RELOAD on this process's admin console.")
 		}
 		at := slices.IndexFunc(s.Shards, func(sh survey.Shard) bool { return sh.Name == f.login.Shard && sh.Row != nil })
@@ -106,12 +106,12 @@ func (all *findings) compareLogins(s *survey.Survey, others []member) {
 			return slices.ContainsFunc(others, func(m member) bool { return m.name == name && m.has(f) })
 		})
 		switch {
-		case len(working) > 0 && strings.Contains(f.loginError, "x509") && differInTLSMode(s.Fleet):
+		case len(working) > 0 && trial.Fault == survey.FaultOfTLS && differInTLSMode(s.Fleet):
 			f.fact("The login works from %s, but the members differ in server_tls_sslmode, so the certificate may not be checked there.", listNames(working))
 		case len(working) > 0:
-			f.blameMember(sh, fmt.Sprintf("The same login was tried from %s, and works there.", listNames(working)))
+			f.blameMember(sh, trial.Fault, fmt.Sprintf("The same login was tried from %s, and works there.", listNames(working)))
 		case s.Fleet != nil && strings.Contains(f.loginError, outOfFiles): // Such a member cannot ask for a trial.
-			f.blameMember(sh, "It has no file descriptor left for a connection.")
+			f.blameMember(sh, survey.FaultOfFiles, "It has no file descriptor left for a connection.")
 		case len(trial.FailsAt) > 0 && f.login.Database == "": // For a pool, the others may merely lack a client's password.
 			f.fact("A new login fails from %s too, so the cause is not at this member alone. Connections that are already open can still work, "+
 				"so do not restart the other members.", listNames(trial.FailsAt))
@@ -134,9 +134,9 @@ func nameOfPrimary(r *shard.Row) string {
 }
 
 // blameMember replaces the steps, which were written for a server that fails everybody.
-func (f *Finding) blameMember(sh *survey.Shard, proof string) {
+func (f *Finding) blameMember(sh *survey.Shard, fault survey.LoginFault, proof string) {
 	host := cmp.Or(f.login.Host, sh.Row.View.Elected)
-	cause := localCauseOf(f.loginError)
+	cause := localCauses[fault]
 	f.Headline = fmt.Sprintf("Logins to %s of shard %s fail for a reason at this member: %s", host, sh.Name, cause.name)
 	f.Facts = slices.DeleteFunc(f.Facts, func(fact string) bool { return fact == furthestAhead(sh.Row) })
 	f.Facts = slices.Insert(f.Facts, 0, "The cause is at this member, not at the server. "+proof)
@@ -161,44 +161,31 @@ func (all *findings) dropRepeats() {
 }
 
 // localCause is what can be wrong at one member alone.
-type localCause struct {
-	// signs are parts of the error in lower case. Errors of the network and of TLS have no code.
-	signs      []string
-	name, step string
-}
+type localCause struct{ name, step string }
 
 const outOfFiles = "too many open files"
 
-var networkPath = localCause{[]string{"connection re", "timeout", "no route", "unreachable", " eof"}, "its network path",
-	"Check the route, the firewall and any proxy between this machine and the server, and the address that the server's name has there. " +
-		"pg_isready on this machine tests that."}
-
-// localCauses are tried in order, because an error of the network can mention TLS, and one of DNS a timeout.
-var localCauses = []localCause{
-	{[]string{outOfFiles}, "it is out of file descriptors",
+var localCauses = map[survey.LoginFault]localCause{
+	"": {"its settings or its machine", "Read the error and the server's log. Compare the settings of this member with those on a member that works."},
+	survey.FaultOfFiles: {"it is out of file descriptors",
 		"Raise the limit of open files of this member (LimitNOFILE under systemd, or ulimit -n), or lower its max_client_conn."},
-	{[]string{"pg_hba"}, "pg_hba.conf does not admit it",
+	survey.FaultOfHBA: {"pg_hba.conf does not admit it",
 		"Compare the address, user and encryption in the error with the line of pg_hba.conf that admits the other members. " +
 			"Correct the settings of this member, or add such a line for its address and reload PostgreSQL."},
-	{[]string{"no such host", "lookup "}, "it cannot resolve the name",
+	survey.FaultOfDNS: {"it cannot resolve the name",
 		"Check DNS on this machine, for example with getent hosts. Compare its /etc/resolv.conf and /etc/hosts with those on a member that works."},
-	networkPath,
-	{[]string{"x509", "certificate", "tls", "ssl"}, "its TLS settings or files",
+	survey.FaultOfNetwork: {"its network path",
+		"Check the route, the firewall and any proxy between this machine and the server, and the address that the server's name has there. " +
+			"pg_isready on this machine tests that."},
+	survey.FaultOfIdentity: {"its client certificate or system user",
+		"Compare server_tls_cert_file and server_tls_key_file of this member with those on a member that works, and run RELOAD on this process's admin console. " +
+			"If the error names ident or peer, compare the system users that run Fencepost."},
+	survey.FaultOfTLS: {"its TLS settings or files",
 		"Compare server_tls_ca_file, the other server_tls settings and their files on this member with those on a member that works, and check its clock. " +
 			"Then run RELOAD on this process's admin console."},
-	{[]string{"password", "scram", "authentication"}, "its password",
+	survey.FaultOfPassword: {"its password",
 		"Compare that user's password in the settings, password file or auth_file of this member with that on a member that works. " +
 			"Then run RELOAD on this process's admin console. Do not change the password on the server."},
-	{[]string{"does not exist", "permission denied", "not permitted to log in"}, "its database or user name",
+	survey.FaultOfName: {"its database or user name",
 		"Compare dbname, user and monitor_user in the settings of this member with those on a member that works. Then run RELOAD on this process's admin console."},
-}
-
-func localCauseOf(loginError string) localCause {
-	lower := strings.ToLower(loginError)
-	for _, cause := range localCauses {
-		if slices.ContainsFunc(cause.signs, func(sign string) bool { return strings.Contains(lower, sign) }) {
-			return cause
-		}
-	}
-	return networkPath
 }

@@ -60,11 +60,12 @@ func checkMember(s *survey.Survey, others []member) findings {
 		found.checkPools(shard.Name, s, full)
 		found.blameSlowPrimary(shard)
 	}
+	found.noteMembers(s)
 	found.checkErrors(s.Errors, s.Shards, s.At)
 	found.tellWritesIfCutOff(s.Shards)
 	found.compareLogins(s, others)
 	found.excuseStart(s)
-	found.noteMembers(s.Fleet)
+	found.blameSettings(s.Fleet, others)
 	found.sort()
 	found.dropRepeats()
 	return found

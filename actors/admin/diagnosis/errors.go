@@ -142,7 +142,8 @@ func (all *findings) addErrors(urgency Urgency, s *errorSeries, now time.Time) {
 		f.login = survey.Login{Shard: e.Shard, Database: e.Database, User: e.User}
 		f.loginError = e.Message
 	}
-	f.refusesClients = e.Shard == "" && (e.Code == pgerr.InvalidPassword || e.Code == pgerr.InvalidAuthorization)
+	f.refusesClients = refusesClient(e)
+	f.suspects = suspectsOfError(e)
 	f.fact("%s", s.howOften(now))
 	if e.FullText != "" {
 		f.Statements = []string{"The whole error: " + e.FullText}
@@ -154,6 +155,11 @@ func (all *findings) addErrors(urgency Urgency, s *errorSeries, now time.Time) {
 		f.step("%s", e.Advice)
 	}
 	f.step(`To find the clients, search Fencepost's log for "error sent to client" (log_pooler_errors), or the application's log for the error.`)
+}
+
+// refusesClient reports whether Fencepost itself has refused a login.
+func refusesClient(e *senterrors.Entry) bool {
+	return e.Shard == "" && (e.Code == pgerr.InvalidPassword || e.Code == pgerr.InvalidAuthorization)
 }
 
 func (s *errorSeries) countByRecipient() map[senterrors.Recipient]int {

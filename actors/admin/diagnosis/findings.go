@@ -52,6 +52,8 @@ type Finding struct {
 	login      survey.Login
 	loginError string
 	localCause string
+	// suspects are the settings that can cause this, the likeliest first.
+	suspects []suspect
 	// console says how to reach the console of the member that has sent the finding.
 	console string
 }

@@ -118,7 +118,7 @@ func (m *member) nameIn(f *Finding) {
 	for _, texts := range []*[]string{&f.Facts, &f.Steps} {
 		*texts = slices.Clone(*texts)
 		for i, text := range *texts {
-			(*texts)[i] = named.Replace(text)
+			(*texts)[i] = replaceOutsideCommands(named, text)
 		}
 	}
 	if m.isSelf {
@@ -126,6 +126,18 @@ func (m *member) nameIn(f *Finding) {
 	}
 	f.Subject = AboutFleet // This member's tables do not have the figures.
 	f.console = m.howToReach()
+}
+
+// replaceOutsideCommands keeps a command fit to be copied, whatever the names in it are.
+func replaceOutsideCommands(r *strings.Replacer, text string) string {
+	var result strings.Builder
+	done := 0
+	for _, command := range prose.Commands(text) {
+		result.WriteString(r.Replace(text[done:command[0]]))
+		result.WriteString(text[command[0]:command[1]])
+		done = command[1]
+	}
+	return result.String() + r.Replace(text[done:])
 }
 
 // howToReach returns "" for this member. A healthy member sends no summary, so the port of its console is unknown.

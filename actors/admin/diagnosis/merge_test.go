@@ -8,9 +8,12 @@ import (
 	"fencepost/actors/admin/ask"
 	"fencepost/actors/admin/survey"
 	"fencepost/actors/shard"
+	"fencepost/actors/shard/story"
 	"fencepost/cluster"
 	"fencepost/cluster/drift"
+	"fencepost/internal/pgerr"
 	"fencepost/internal/role"
+	"fencepost/internal/senterrors"
 )
 
 // fleetSeenBy is the survey of a healthy member, to which the others have sent these summaries.
@@ -85,9 +88,11 @@ func TestRoutineIsOnlyANotice(t *testing.T) {
 	s.Fleet.Members[1].Draining = true
 	s.Fleet.Members[2].SharesFindings = false
 	values := []drift.Value{{Text: "hold", Members: []string{"m01", "m03"}}, {Text: "follow", Members: []string{"m02"}}}
-	s.Fleet.Differences = []drift.Difference{{Key: "fencepost.reads", Values: values, Since: s.At}, {Key: "shards.main.on_promotion", Values: values, Since: s.At}}
+	s.Fleet.Differences = []drift.Difference{{Key: "fencepost.reads", Values: values, Since: s.At}, {Key: "fencepost.max_client_conn", Values: values}}
 	has(t, headlinesOf(s), "A shutdown is under way on m02", "does not cover the older version on m03", "settings differ", "!warning", "!critical")
 	s.At = s.At.Add(drift.Grace)
+	has(t, headlinesOf(s), "warning: The members' settings differ: reads")
+	s.Fleet.Differences = append(s.Fleet.Differences, drift.Difference{Key: "shards.main.on_promotion", Values: values, Since: s.At})
 	has(t, headlinesOf(s), `warning: The members' settings differ: shards.main.on_promotion is "follow" on m02, but "hold" on m01 and m03`)
 }
 
@@ -120,4 +125,57 @@ func TestAStartIsOnlyANotice(t *testing.T) {
 	has(t, headlinesOf(s), "notice: This process is starting", "!critical")
 	s.At = s.At.Add(startTakes)
 	has(t, headlinesOf(s), "is cut off", "has no primary")
+}
+
+func TestShutdownIsRoutineWhileAnotherMemberServes(t *testing.T) {
+	t.Parallel()
+	s := fleetSeenBy(2, 2, nil)
+	s.IsDraining = true
+	has(t, headlinesOf(s), "notice: A shutdown is under way on m02", "!warning")
+	s.Fleet.Members[0].Draining = true
+	has(t, headlinesOf(s), "warning: This process is draining", "!notice")
+}
+
+func TestOnlyAStricterSettingIsBlamed(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		sent                  *pgerr.Error
+		key, own, other, want string
+	}{
+		{pgerr.QueryNotCanceled(), "fencepost.query_timeout", "1s", "0s", `query_timeout is "1s" on m01`},
+		{pgerr.QueryNotCanceled(), "fencepost.query_timeout", "1m0s", "5s", "!differ"},
+		{pgerr.IdleTransactionTimeout(), "fencepost.transaction_timeout", "1s", "0s", "!differ"},
+		{pgerr.CertificateFailed("bob", false), "users.bob", drift.Absent, drift.Present, "users.bob is missing on m01"},
+		{pgerr.CertificateFailed("bob", false), "users.eve", drift.Absent, drift.Present, "!m02"},
+		{pgerr.CertificateFailed("bob", false), "users.eve", drift.Absent, drift.Present, "!auth_hba_file"},
+	} {
+		var log senterrors.Log
+		for range leastRoutineErrors {
+			log.Add(senterrors.Recipient{User: "bob"}, c.sent)
+		}
+		s := fleetSeenBy(1, 2, nil)
+		s.Errors = log.Recent()
+		values := []drift.Value{{Text: c.other, Members: []string{"m02"}}, {Text: c.own, Members: []string{"m01"}}}
+		s.Fleet.Differences = []drift.Difference{{Key: c.key, Values: values}}
+		summary := Summarize(s)
+		has(t, summary.Findings[0].Steps[0], c.want)
+		s.Fleet.Members[1].Summary = string(summary.Encode())
+		has(t, Summarize(s).Findings[0].Steps[0], "!differ")
+	}
+}
+
+func TestAHostsNameMakesNoSwitchover(t *testing.T) {
+	t.Parallel()
+	d := shardDiagnosis{Row: &shard.Row{}, found: &findings{}}
+	if d.noteSwitchedOver(&story.Story{Events: []story.Event{{Kind: story.NoPrimary, Text: "switchover-test:5432 does not answer"}}}) {
+		t.Error("a crash passes for a switchover")
+	}
+}
+
+func TestOddNamesSurviveInCommands(t *testing.T) {
+	t.Parallel()
+	for name, want := range map[string]string{"this one": `RESUME "this one";`, `a";b`: `RESUME "a"";b";`, "fleet": `RESUME "fleet";`} {
+		paused := Summary{Findings: []Told{{Steps: []string{howToResume(name, []survey.Pause{{Database: name}})}}}}
+		has(t, Diagnose(fleetSeenBy(1, 2, map[int]Summary{2: paused})).Findings[0].Steps[0], want+" on the admin console of member m02")
+	}
 }

@@ -2,7 +2,6 @@ package diagnosis
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"fencepost/actors/admin/survey"
@@ -20,15 +19,24 @@ func (all *findings) addNotice(headline string) *Finding {
 	return f
 }
 
+// hasStandIn reports whether another member can take this one's clients. d is nil without a fleet.
+func hasStandIn(d *cluster.Description) bool {
+	takesClients := func(m cluster.MemberRow) bool { return !m.Self && m.State == cluster.Alive && !m.Draining }
+	return d != nil && slices.ContainsFunc(d.Members, takesClients)
+}
+
 // noteMembers names the members that are leaving, and those whose silence says nothing.
-func (all *findings) noteMembers(d *cluster.Description) {
-	if d == nil {
+func (all *findings) noteMembers(s *survey.Survey) {
+	d := s.Fleet
+	if d == nil || s.IsDraining && !hasStandIn(d) {
 		return
 	}
 	var draining, older []string
 	for i := range d.Members {
 		m := &d.Members[i]
 		switch {
+		case m.Self && s.IsDraining:
+			draining = append(draining, m.Member)
 		case m.Self || m.State != cluster.Alive:
 		case m.Draining:
 			draining = append(draining, m.Member)
@@ -37,7 +45,11 @@ func (all *findings) noteMembers(d *cluster.Description) {
 		}
 	}
 	if draining != nil {
-		all.addNotice("A shutdown is under way on " + listNames(draining)).fact("That is part of a restart or an upgrade. Clients move to the other members.")
+		slices.Sort(draining)
+		f := all.addNotice("A shutdown is under way on " + listNames(draining))
+		f.isShutdown = s.IsDraining
+		f.fact("That is part of a restart or an upgrade. Clients move to the other members.")
+		f.fact("It can take drain_linger and drain_timeout. On that member's Unix socket, SHOW CLIENTS lists who is still connected.")
 	}
 	if older != nil {
 		f := all.addNotice("This diagnosis does not cover the older version on " + listNames(older))
@@ -71,8 +83,7 @@ const oldPrimaryReturnsIn = time.Minute
 
 // noteSwitchedOver reports whether the old primary is missing only because of a recent switchover, and then says so.
 func (d shardDiagnosis) noteSwitchedOver(move *story.Story) bool {
-	wasPlanned := slices.ContainsFunc(move.Events, func(e story.Event) bool { return strings.Contains(e.Text, "switchover") })
-	if !wasPlanned || d.now.Sub(move.Elected) >= oldPrimaryReturnsIn {
+	if !move.WasPlanned || d.now.Sub(move.Elected) >= oldPrimaryReturnsIn {
 		return false
 	}
 	f := d.add(Planned, "has switched over to "+move.To.Host)

@@ -3,12 +3,14 @@ package diagnosis
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"fencepost/actors/admin/prose"
 	"fencepost/actors/admin/survey"
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
+	"fencepost/actors/shard"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/role"
 )
@@ -42,8 +44,7 @@ func (all *findings) checkPools(shardName string, s *survey.Survey, crowds []*Cr
 			continue
 		case p.Paused:
 			f := found.addQueue(p, "Database "+p.Key.Database+" is paused")
-			f.step("Find out who ran PAUSE or KILL, because maintenance may be under way. When it is over, run RESUME with this database's name, " +
-				"or without a name if all databases were paused.")
+			f.step("%s", howToResume(p.Key.Database, s.Pauses))
 		case stop >= 0: // The shard's own finding says why clients wait.
 		case p.StallsClients():
 			found.addStall(p)
@@ -57,6 +58,30 @@ func (all *findings) checkPools(shardName string, s *survey.Survey, crowds []*Cr
 	}
 	found.sort()
 	*all = append(*all, found[:min(len(found), maxPoolFindings)]...)
+}
+
+// howToResume has a command for each pause, because that of a database and that of all end separately.
+func howToResume(database string, pauses []survey.Pause) string {
+	var commands []string
+	for _, p := range pauses {
+		command := "RESUME"
+		switch p.Database {
+		case "":
+		case database:
+			command += " " + shard.InCommand(database)
+		default:
+			continue
+		}
+		if p.IsOfFleet {
+			command += " FLEET"
+		}
+		commands = append(commands, command+";")
+	}
+	if commands == nil {
+		return "Wait a moment. A member that starts is paused until it has heard from its fleet."
+	}
+	return "Find out who ran PAUSE or KILL, because maintenance may be under way. When it is over, run " +
+		strings.Join(commands, " and ") + " on this process's admin console."
 }
 
 // blameSlowPrimary adds to the findings about a shard's queues that its primary answers slowly. Every holder looks slow then.
@@ -101,6 +126,9 @@ func (all *findings) addFullPool(p *survey.Pool, c *Crowd) {
 	f := all.addQueue(p, c.Headline())
 	f.Subject = AboutHolders
 	f.blamesPoolSize = c.cause == tooSmall
+	if f.blamesPoolSize || c.cause == slow || c.cause == lengthy { // Locks and idle transactions fill a pool of any size.
+		f.suspects = suspectsOfQueue(p)
+	}
 	// The cause names the pool and its holders, so the queue is told in relation to them.
 	f.Facts = []string{c.Cause()}
 	if f.clients > 0 {
@@ -141,6 +169,7 @@ func (all *findings) addStall(p *survey.Pool) {
 		f.step("To have connections open before clients need them, set min_pool_size.")
 	case isFull && p.Stall.Limit != "":
 		f := all.addQueue(p, clientsWait+becauseOfLimit(p.Stall.Limit))
+		f.suspects = suspectsOfQueue(p)
 		f.step("%s", adviceAtLimit(p.Stall.Limit))
 	case isFull:
 		f := all.addQueue(p, clientsWait+" for a server connection")

@@ -17,7 +17,7 @@ func (all *findings) checkProcess(s *survey.Survey) {
 	if s.FleetError != "" {
 		all.add(Degraded, AboutFleet, "", "The part of Fencepost that tracks the fleet does not answer").step("Read Fencepost's log.")
 	}
-	if s.IsDraining {
+	if s.IsDraining && !hasStandIn(s.Fleet) { // Otherwise it is routine, which noteMembers reports.
 		f := all.add(ClientsWait, AboutHolders, "", "This process is draining")
 		f.isShutdown = true
 		f.isSeenByAll = true

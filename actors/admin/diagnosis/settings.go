@@ -22,10 +22,10 @@ var risks = map[string]string{
 
 // checkSettings adds one finding for all differences, since they usually have one cause. The most dangerous one has the headline.
 func (all *findings) checkSettings(d *cluster.Description, now time.Time) {
-	if len(d.Differences) == 0 {
+	differences := slices.DeleteFunc(slices.Clone(d.Differences), func(d drift.Difference) bool { return drift.IsLocal(d.Key) })
+	if len(differences) == 0 {
 		return
 	}
-	differences := slices.Clone(d.Differences)
 	slices.SortStableFunc(differences, func(a, b drift.Difference) int { return cmp.Compare(weigh(a, now), weigh(b, now)) })
 	first := differences[0]
 	f := all.add(weigh(first, now), AboutFleet, "", "The members' settings differ: "+tellDifference(first))
@@ -54,10 +54,10 @@ func (all *findings) checkSettings(d *cluster.Description, now time.Time) {
 
 func weigh(d drift.Difference, now time.Time) Urgency {
 	switch {
+	case d.RisksData(): // A failover does not wait for the end of a rolling change.
+		return Unsafe
 	case !d.HasSettled(now):
 		return Planned
-	case d.RisksData():
-		return Unsafe
 	}
 	return Degraded
 }
@@ -71,7 +71,11 @@ func tellDifference(d drift.Difference) string {
 		if v.Text != "" && d.Setting() != "" {
 			text = fmt.Sprintf("%.120q", v.Text)
 		}
-		parts = append(parts, text+" on "+listNames(v.Members))
+		where := listNames(v.Members)
+		if v.Text == d.Values[0].Text && len(v.Members) > most { // Their names would bury those of the few that differ.
+			where = prose.Count(len(v.Members), "other member")
+		}
+		parts = append(parts, text+" on "+where)
 	}
 	return boundedLine(strings.TrimPrefix(d.Key, "fencepost.") + " is " + strings.Join(parts, ", but "))
 }

@@ -3,6 +3,8 @@ package orders
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"sync/atomic"
 
 	"fencepost/actors/admin/ask"
@@ -41,6 +43,23 @@ func (o *Orders) PausedDatabases() (names []string) {
 		}
 	}
 	return names
+}
+
+// PauseRow describes a pause. Database is "" for that of all databases.
+type PauseRow struct {
+	Database  string
+	IsOfFleet bool
+}
+
+// Pauses are those in force, by database.
+func (o *Orders) Pauses() (all []PauseRow) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, database := range slices.Sorted(maps.Keys(o.paused)) {
+		isOfFleet := o.ops.Fleet() != nil && len(o.fleetPausesOf(database)) > 0
+		all = append(all, PauseRow{Database: database, IsOfFleet: isOfFleet})
+	}
+	return all
 }
 
 // Pause is PAUSE of a database, or with "" of all. It returns when their server connections are closed.

@@ -84,10 +84,8 @@ func memberProblems(m *cluster.MemberRow) []string {
 	switch {
 	case m.State == cluster.Dead:
 		return []string{"it is missing, and may still be writing: DISMISS it if it is stopped"}
-	case m.Self || !m.SettingsDiffer:
+	case m.Self || len(m.Differs) == 0:
 		return nil
-	case len(m.Differs) == 0:
-		return []string{"its settings differ"}
 	}
 	return []string{"its settings differ: " + strings.Join(m.Differs, ", ")}
 }

@@ -31,6 +31,8 @@ type Process interface {
 	ServerConnections(database string) int
 	// Draining reports whether the process was ordered to end. New clients are refused, or will be after drain_grace.
 	Draining() bool
+	// Pauses are those in force, by database.
+	Pauses() []Pause
 	// Readiness says which clients this member sends to others, because it has lost a primary.
 	Readiness() readiness.Verdict
 	// Actors is the number of live actors of the process.
@@ -57,6 +59,12 @@ type Process interface {
 	Names() map[string]Name
 	// Version of Fencepost.
 	Version() string
+}
+
+// Pause is a PAUSE or a KILL that awaits its RESUME.
+type Pause struct {
+	Database  string // "" stands for all
+	IsOfFleet bool
 }
 
 // Logins are Process.Logins.

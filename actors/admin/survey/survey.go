@@ -23,6 +23,7 @@ type Survey struct {
 	At                      time.Time
 	Console                 Console
 	IsDraining, IsSuspended bool
+	Pauses                  []Pause
 	// LoopsError is set if an event loop has not answered. The pools are then incomplete, and the shards' queues unknown.
 	LoopsError string
 
@@ -87,6 +88,7 @@ func take(ctx context.Context, ops Process, wantsHolders bool) *Survey {
 		s.Shards = append(s.Shards, newShard(d, settings.Shards[d.Name], queues[d.Name]))
 	}
 	s.IsDraining = ops.Draining()
+	s.Pauses = ops.Pauses()
 	s.Trials = ops.LoginTrials().results()
 	s.Readiness = ops.Readiness()
 	s.RefusedFiles = ops.RefusedFiles()

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
 	"fencepost/actors/admin/ask"
 	"fencepost/actors/backend"
 	"fencepost/internal/auth"
@@ -20,7 +22,7 @@ import (
 // This file has all members try a login that fails at this one. Their open connections prove nothing, because those outlast an expired
 // certificate, a changed password and a new pg_hba.conf.
 
-// LoginVerb asks members to try a Login, whose fields are the arguments. The answer is an outcome, and perhaps an error.
+// LoginVerb asks members to try a Login, whose fields are the arguments. The answer is an outcome. A failure adds its error and its LoginFault.
 const LoginVerb = "TRY LOGIN"
 
 const (
@@ -54,12 +56,13 @@ type Trial struct {
 	WorksAt, FailsAt []string
 	// Error is this member's. It is empty if it would say nothing new, or might quote a client.
 	Error string
+	Fault LoginFault
 }
 
 // LoginTrials runs trials and keeps their results. It is safe for any goroutine.
 type LoginTrials struct {
 	Dialer backend.Dialer
-	// Target returns false unless this member's own settings have the host and the login.
+	// Target returns false unless this member's own settings or sources have the host and the login.
 	Target func(Login) (backend.Target, bool)
 
 	trying atomic.Int32
@@ -108,8 +111,9 @@ func runTrial(ops Process, login Login) Trial {
 		switch {
 		case a.IsSelf:
 			failsHere = slices.Contains(outcome, loginFails)
-			if len(outcome) > 1 {
+			if len(outcome) > 2 {
 				trial.Error = outcome[1]
+				trial.Fault = LoginFault(outcome[2])
 			}
 		case slices.Contains(outcome, loginWorks):
 			trial.WorksAt = append(trial.WorksAt, a.Member)
@@ -148,13 +152,16 @@ func (t *LoginTrials) Try(ctx context.Context, login Login) (outcome []string) {
 // outcomeOf does not count the refusal of a server that is full, which admits members by chance.
 func outcomeOf(err error) []string {
 	refusal, isRefusal := errors.AsType[*pgerr.Error](err)
+	if answer, ok := errors.AsType[*pgconn.PgError](err); ok {
+		refusal, isRefusal = pgerr.FromServer(pgerr.SeverityFatal, answer.Code, answer.Message, "", ""), true
+	}
 	switch {
 	case isRefusal && refusal.Code == pgerr.TooManyConnections:
 		return []string{loginUnknown}
 	case isRefusal && refusal.MayQuoteData(), auth.IsPasswordWithheld(err):
-		return []string{loginFails}
+		return []string{loginFails, "", string(faultOf(err))}
 	}
-	return []string{loginFails, safetext.Line(err.Error())}
+	return []string{loginFails, safetext.Line(err.Error()), string(faultOf(err))}
 }
 
 // results are in no order. t may be nil.

@@ -112,6 +112,15 @@ func (b *Book) Decided(now time.Time, p Primary, why string, doubted bool, hosts
 	return complete
 }
 
+// NotePlanned says that the primary is missing because of a switchover. It follows Decided.
+func (b *Book) NotePlanned() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.current != nil {
+		b.current.WasPlanned = true
+	}
+}
+
 func (b *Book) open(sign, now time.Time) {
 	s := b.draft(now)
 	s.From, s.Began, s.Lost = b.primary, sign, now

@@ -21,6 +21,8 @@ type Story struct {
 	// connection for writing after that. Zero: not yet.
 	Began, Lost, Elected, FirstWrite time.Time
 	Complete                         bool
+	// WasPlanned is set if writes waited for a switchover.
+	WasPlanned bool
 
 	Events  []Event
 	Omitted int // events in the middle that did not fit

@@ -1,6 +1,7 @@
 package fleets
 
 import (
+	"crypto/tls"
 	"crypto/x509"
 	"fmt"
 	"strings"
@@ -30,4 +31,19 @@ func TestMemberRestartsAfterThePrimarysCertificateExpired(t *testing.T) {
 	first, _, _ := strings.Cut(page, "\n\n")
 	Mentions(t, "the first finding", first, "certificate has expired", "1. Renew", "Promote nothing")
 	Same(t, "it advises a promotion", strings.Contains(page, "promote a standby"), false)
+}
+
+func TestOthersAdviseToRenewAMembersCertificate(t *testing.T) {
+	t.Parallel()
+	pair := testcert.New(t).Issue("localhost", func(c *x509.Certificate) {
+		c.NotBefore, c.NotAfter = time.Now().Add(-2*time.Hour), time.Now().Add(-time.Hour)
+	})
+	settings := fmt.Sprintf("[fencepost]\nclient_tls_sslmode = 'allow'\nclient_tls_cert_file = %q\nclient_tls_key_file = %q", pair.Cert, pair.Key)
+	l := StartFleet(t, fleet.Config{Change: onSecond(t, settings)})
+	l.Members[1].Tolerate("expired")
+	for range 3 {
+		_, err := tls.Dial("tcp", l.Members[1].Addr, &tls.Config{NextProtos: []string{"postgresql"}})
+		Mentions(t, "the client's error", fmt.Sprint(err), "certificate")
+	}
+	othersLeadWith(t, l, "On m2: ", "1. Renew the certificate in client_tls_cert_file on the machine of member m2")
 }

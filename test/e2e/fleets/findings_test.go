@@ -3,8 +3,11 @@ package fleets
 import (
 	"encoding/base64"
 	"errors"
+	"fmt"
 	"io"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"regexp"
 	"slices"
 	"strings"
@@ -57,16 +60,14 @@ func onSecond(t *testing.T, lines string) func(int, product.Settings) {
 	}
 }
 
-func TestOthersExplainALockPileUp(t *testing.T) {
+func TestOthersExplainABlockedStatement(t *testing.T) {
 	t.Parallel()
 	l := StartFleet(t, fleet.Config{})
 	blocker, err := l.Members[1].Connect(t.Context(), "transaction")
 	Must(t, err)
 	_, err = blocker.Exec(t.Context(), "SET application_name = 'batch'; BEGIN; LOCK written")
 	Must(t, err)
-	for range 3 {
-		begin(t, l.Members[1], "SELECT count(*) AS private FROM written")
-	}
+	begin(t, l.Members[1], "SELECT count(*) AS private FROM written")
 	othersLeadWith(t, l, `On m2: Clients of database transaction wait for a lock held by the application "batch"`,
 		"KILL_CLIENT", "on the admin console of member m2", "!private", "!this process")
 	Must(t, blocker.Close(t.Context()))
@@ -82,9 +83,23 @@ func TestOthersExplainAFullPool(t *testing.T) {
 	for range 3 {
 		begin(t, l.Members[1], "SELECT pg_sleep(600)")
 	}
-	othersLeadWith(t, l, "On m2: Clients of database transaction wait: the pool is held by slow queries", "!pg_sleep")
+	othersLeadWith(t, l, "On m2: Clients of database transaction wait: the pool is held by slow queries", "!pg_sleep",
+		`1. The settings differ: default_pool_size is "1" on m2`, "!The members' settings differ")
 	Must(t, l.Members[1].Kill())
 	othersLeadWith(t, l, "The fleet has 2 of 3 members", "!slow queries")
+}
+
+func TestOthersGiveTheCommandsThatEndAPause(t *testing.T) {
+	t.Parallel()
+	l := StartFleet(t, fleet.Config{})
+	client, err := l.Members[1].Connect(t.Context(), "transaction")
+	Must(t, err)
+	defer client.Close(t.Context())
+	for _, command := range []string{"PAUSE transaction FLEET", "PAUSE"} {
+		_, err = l.Members[1].Console(t.Context(), command)
+		Must(t, err)
+	}
+	othersLeadWith(t, l, "On m2: Database transaction is paused", "run RESUME; and RESUME transaction FLEET; on the admin console of member m2")
 }
 
 func TestOthersBlameTheMemberThatFailsAlone(t *testing.T) {
@@ -102,6 +117,29 @@ func TestOthersTryTheLoginOfAPool(t *testing.T) {
 	l := StartFleet(t, fleet.Config{Change: onSecond(t, "[databases.transaction]\nuser = 'misspelt'\npassword = 'private'")})
 	begin(t, l.Members[1], "SELECT 1")
 	othersLeadWith(t, l, "On m2: Logins to", "its database or user name", `databases.transaction.user is "misspelt" on m2, but not set on m1 and m3`, "!private")
+}
+
+func TestOthersTryAHostThatComesFromASource(t *testing.T) {
+	t.Parallel()
+	l := StartFleet(t, fleet.Config{})
+	client, err := l.Members[0].Connect(t.Context(), "transaction")
+	Must(t, err)
+	var systemID string
+	Must(t, client.QueryRow(t.Context(), "SELECT system_identifier::text FROM pg_control_system()").Scan(&systemID))
+	Must(t, client.Close(t.Context()))
+	host, port, _ := net.SplitHostPort(l.Servers[0].Front)
+	patroni := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintf(w, `{"database_system_identifier": %q, "members": [{"name": "a", "role": "leader", "state": "running", "host": %q, "port": %s}]}`,
+			systemID, host, port)
+	}))
+	t.Cleanup(patroni.Close)
+	for _, m := range l.Members {
+		Must(t, m.Rewrite(regexp.MustCompile(`hosts = .*`).ReplaceAllString(File(t, m.File), "sources = ['patroni+"+patroni.URL+"']")))
+		_, err = m.Console(t.Context(), "RELOAD")
+		Must(t, err)
+	}
+	Must(t, l.Net.Cut("m2", l.ServerName(l.Servers[0])))
+	othersLeadWith(t, l, "On m2: Logins to "+l.Servers[0].Front, "tried from m1 and m3")
 }
 
 // The others' monitors stay connected, which says nothing about new logins.
