@@ -61,7 +61,7 @@ func checkMember(s *survey.Survey, others []member) findings {
 		found.blameSlowPrimary(shard)
 	}
 	found.noteMembers(s)
-	found.checkErrors(s.Errors, s.Shards, s.At)
+	found.checkErrors(withoutPlannedEnds(s), s.Shards, s.At)
 	found.tellWritesIfCutOff(s.Shards)
 	found.compareLogins(s, others)
 	found.excuseStart(s)

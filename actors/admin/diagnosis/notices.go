@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/story"
 	"fencepost/cluster"
+	"fencepost/internal/pgerr"
 	"fencepost/internal/senterrors"
 )
 
@@ -90,6 +92,35 @@ func (d shardDiagnosis) noteSwitchedOver(move *story.Story) bool {
 	f.isSeenByAll = true
 	f.fact("The old primary %s does not answer yet. It must return as a standby.", move.From.Host)
 	return true
+}
+
+// noteStandbysMove reports whether the only hint is about a standby that has had no time to follow a switchover, and then says so.
+func (d shardDiagnosis) noteStandbysMove(move *story.Story) bool {
+	isRecent := move != nil && move.WasPlanned && d.now.Sub(move.Elected) < calmSwitchover
+	if !isRecent || standbyHint(d.Row) == "" || Hint(d.Row) != standbyHint(d.Row) {
+		return false
+	}
+	f := d.add(Planned, "has switched over, and a standby does not follow the new primary yet")
+	f.isSeenByAll = true
+	return true
+}
+
+// withoutPlannedEnds leaves out the sessions that a switchover has ended on purpose, such as those of listeners.
+func withoutPlannedEnds(s *survey.Survey) senterrors.Recent {
+	var planned []*story.Story
+	for _, sh := range s.Shards {
+		for _, move := range sh.Stories {
+			if move.WasPlanned {
+				move.Elected = cmp.Or(move.Elected, s.At) // It may still be under way.
+				planned = append(planned, &move)
+			}
+		}
+	}
+	recent := s.Errors
+	recent.Routine = slices.DeleteFunc(slices.Clone(recent.Routine), func(e senterrors.Entry) bool {
+		return e.Code == pgerr.AdminShutdown && slices.ContainsFunc(planned, func(move *story.Story) bool { return happenedIn(move, &e) })
+	})
+	return recent
 }
 
 // startTakes is the time in which a new member normally finds the others and its primaries.

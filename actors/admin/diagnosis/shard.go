@@ -55,7 +55,9 @@ func (all *findings) checkShard(described *survey.Shard, s *survey.Survey) {
 		(*all)[len(*all)-1].stopsShard = true
 	}
 	oldPrimary := d.failover(described.Stories)
-	d.remainingHints()
+	if !d.noteStandbysMove(lastMove(described.Stories)) {
+		d.remainingHints()
+	}
 	for i := range d.Hosts {
 		d.farBehind(&d.Hosts[i])
 		if d.Hosts[i].Host != oldPrimary {
