@@ -60,7 +60,7 @@ func (all *findings) checkErrors(recent senterrors.Recent, shards []survey.Shard
 			all.addErrors(Past, s, now)
 		}
 	}
-	routine := slices.DeleteFunc(groupErrors(recent.Routine, &recent, all.findFailover, elected, now), func(s *errorSeries) bool {
+	routine := slices.DeleteFunc(groupErrors(recent.Routine, &recent, all.findEvent, elected, now), func(s *errorSeries) bool {
 		return s.cause != nil || s.current == 0 || s.total < leastRoutineErrors
 	})
 	for _, s := range routine[:min(len(routine), maxErrorKinds)] {
@@ -72,11 +72,21 @@ func (all *findings) checkErrors(recent senterrors.Recent, shards []survey.Shard
 // It returns nil if there is none.
 func (all *findings) findCause(e *senterrors.Entry) *Finding {
 	pool := lane.PoolKey{Database: e.Database, ServerUser: e.ServerUser}
-	tellsOfShutdown := e.Message == pgerr.Shutdown().Message || e.Message == pgerr.ShutdownLogin().Message
 	for _, f := range *all {
 		isOfItsShard := e.Shard != "" && f.Shard == e.Shard
 		keepsWaiting := isOfItsShard && (f.stopsShard || f.queue == pool)
-		if keepsWaiting || f.isShutdown && tellsOfShutdown {
+		if keepsWaiting {
+			return f
+		}
+	}
+	return all.findEvent(e)
+}
+
+// findEvent returns the finding about the shutdown or the failover that has caused an error, or nil.
+func (all *findings) findEvent(e *senterrors.Entry) *Finding {
+	tellsOfShutdown := e.Message == pgerr.Shutdown().Message || e.Message == pgerr.ShutdownLogin().Message
+	for _, f := range *all {
+		if f.isShutdown && tellsOfShutdown {
 			return f
 		}
 	}

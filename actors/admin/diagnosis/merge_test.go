@@ -131,6 +131,11 @@ func TestShutdownIsRoutineWhileAnotherMemberServes(t *testing.T) {
 	t.Parallel()
 	s := fleetSeenBy(2, 2, nil)
 	s.IsDraining = true
+	var log senterrors.Log
+	for range leastRoutineErrors {
+		log.Add(senterrors.Recipient{User: "app", Shard: "main"}, pgerr.Shutdown())
+	}
+	s.Errors = log.Recent()
 	has(t, headlinesOf(s), "notice: A shutdown is under way on m02", "!warning")
 	s.Fleet.Members[0].Draining = true
 	has(t, headlinesOf(s), "warning: This process is draining", "!notice")
