@@ -65,8 +65,29 @@ func LoginAdvice(code, message string) string {
 	case code == InsufficientPrivilege:
 		return "Check that the user may connect to this database. If it should, run GRANT CONNECT ON DATABASE on the server."
 	case code == TooManyConnections:
-		return "See in pg_stat_activity who uses the server's connections. Make the pools smaller, or raise the limit that the error names: " +
-			"max_connections, or the CONNECTION LIMIT of a role or database."
+		return "See in pg_stat_activity who uses the server's connections. Make the pools smaller, or raise " +
+			cmp.Or(LimitReached(code, message), "the limit that the error names: max_connections, or the CONNECTION LIMIT of a role or database") + "."
+	}
+	return ""
+}
+
+// PostgreSQL's limits on connections, as advice names them.
+const (
+	LimitOfRole     = "the role's CONNECTION LIMIT"
+	LimitOfDatabase = "the database's CONNECTION LIMIT"
+	LimitOfServer   = "the server's max_connections"
+)
+
+// LimitReached returns the limit at which a server has refused a login. It returns "" for other errors, and for a translated message.
+func LimitReached(code, message string) string {
+	switch {
+	case code != TooManyConnections:
+	case strings.Contains(message, "too many connections for role"):
+		return LimitOfRole
+	case strings.Contains(message, "too many connections for database"):
+		return LimitOfDatabase
+	case strings.Contains(message, "too many clients already"), strings.Contains(message, "connection slots are reserved"):
+		return LimitOfServer
 	}
 	return ""
 }

@@ -46,6 +46,10 @@ func (all *findings) addBlocked(shardName string, c *Crowd) {
 	f := all.add(ClientsWait, AboutHolders, shardName, c.Headline())
 	f.clients = len(c.holders)
 	oldest := &c.culprits[0]
+	f.noteWaits(c)
+	if len(c.holders) == 1 {
+		f.soleWaiter = processAt(oldest.Host, oldest.ServerPID)
+	}
 	f.fact("%s on %s as user %q; the first has waited %s.",
 		waiting(len(c.holders), "statement"), oldest.Host, c.Pool.ServerUser, prose.Duration(oldest.InState))
 	if c.root != nil {

@@ -66,8 +66,7 @@ func blameHost(found findings, shardName string, h *shard.HostRow) {
 // their own steps, whoever can log in.
 func blamePrimary(found findings, sh *survey.Shard, s *survey.Survey) {
 	r := sh.Row
-	needsDecision := r.Held.Candidate != "" || withheldPrimary(r) != "" || len(Writers(r)) > 1
-	if len(found) == 0 || needsDecision {
+	if len(found) == 0 || needsDecision(r) {
 		return
 	}
 	_, primary := primaryOfOthers(s, sh)
@@ -80,13 +79,15 @@ func blamePrimary(found findings, sh *survey.Shard, s *survey.Survey) {
 	}
 }
 
+func needsDecision(r *shard.Row) bool {
+	return r.Held.Candidate != "" || withheldPrimary(r) != "" || len(Writers(r)) > 1
+}
+
 // compareLogins applies the trials to the findings about failed logins. It runs after all other checks.
 func (all *findings) compareLogins(s *survey.Survey, others []member) {
 	for _, f := range *all {
 		if f.refusesClients && len(others) > 0 && !slices.ContainsFunc(others, func(m member) bool { return m.has(f) }) {
-			// Only the client knows its password, so no trial can tell. The client is the likelier cause, so this step is last.
-			f.step("No other member reports this. If the same clients can log in there, compare the user's password, " +
-				"auth_file and auth_hba_file of this member with theirs, and run RELOAD on this process's admin console.")
+			f.noteSoleRefusal()
 		}
 		at := slices.IndexFunc(s.Shards, func(sh survey.Shard) bool { return sh.Name == f.login.Shard && sh.Row != nil })
 		if at < 0 {
@@ -119,6 +120,14 @@ func (all *findings) compareLogins(s *survey.Survey, others []member) {
 	}
 }
 
+// noteSoleRefusal names both causes. Only the client knows its password, so no trial can tell them apart.
+func (f *Finding) noteSoleRefusal() {
+	f.leadWithFact("No other member reports this. Either this member checks logins differently, for example against an old password, " +
+		"or a client with wrong credentials connects only to it.")
+	f.Steps = slices.Insert(f.Steps, 0, "Try the same login on another member. If it works there, compare the user's password, auth_file and auth_hba_file "+
+		"of this member with that member's, correct them, and run RELOAD; on this process's admin console. If it fails there too, correct the client.")
+}
+
 func differInTLSMode(fleet *cluster.Description) bool {
 	return fleet != nil && slices.ContainsFunc(fleet.Differences, func(d drift.Difference) bool { return d.Setting() == "server_tls_sslmode" })
 }
@@ -141,7 +150,7 @@ func (f *Finding) blameMember(sh *survey.Shard, fault survey.LoginFault, proof s
 	f.Facts = slices.DeleteFunc(f.Facts, func(fact string) bool { return fact == furthestAhead(sh.Row) })
 	f.Facts = slices.Insert(f.Facts, 0, "The cause is at this member, not at the server. "+proof)
 	if !strings.Contains(strings.Join(f.Facts, " "), f.loginError) {
-		f.Facts = slices.Insert(f.Facts, 1, "Its error: "+strings.TrimSuffix(prose.Printable(f.loginError), ".")+".")
+		f.Facts = slices.Insert(f.Facts, 1, "The error at this member: "+strings.TrimSuffix(prose.Printable(f.loginError), ".")+".")
 	}
 	f.Steps = []string{cause.step, "Promote nothing, and do not restart the server."}
 	if f.Urgency <= ClientsWait {

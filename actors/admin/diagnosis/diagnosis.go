@@ -9,12 +9,14 @@ import (
 
 	"fencepost/actors/admin/prose"
 	"fencepost/actors/admin/survey"
+	"fencepost/internal/safetext"
 )
 
 // Diagnosis is what a survey means.
 type Diagnosis struct {
 	Findings []*Finding // the most urgent first
-	Console  string     // how to reach the admin console, on which their steps run
+	Consoles []string   // how to reach the admin consoles on which the steps of the first one run
+	Member   string     // the one whose view Shards is, or "" without a fleet
 	Shards   []Shard    // in the order of their findings, then by name
 }
 
@@ -29,13 +31,14 @@ type Shard struct {
 func Diagnose(s *survey.Survey) *Diagnosis {
 	others := readOthers(s)
 	found := mergeFleet(s, checkMember(s, others), others)
+	found.dropQueueHeads()
 	var shards []Shard
 	for i := range s.Shards {
 		shard := &s.Shards[i]
 		shards = append(shards, Shard{Shard: shard, Hosts: hostsInBrief(shard.Row), Explanation: explain(shard, s)})
 	}
 	slices.SortStableFunc(shards, func(a, b Shard) int { return found.rank(a.Name) - found.rank(b.Name) })
-	return &Diagnosis{Findings: found, Console: found.firstConsole(s), Shards: shards}
+	return &Diagnosis{Findings: found, Consoles: found.firstConsoles(s), Member: safetext.Line(ownName(s.Fleet)), Shards: shards}
 }
 
 // checkMember runs all checks of this member. Their order matters, because a later check may leave out what an earlier finding explains.
@@ -64,6 +67,7 @@ func checkMember(s *survey.Survey, others []member) findings {
 	found.checkErrors(withoutPlannedEnds(s), s.Shards, s.At)
 	found.tellWritesIfCutOff(s.Shards)
 	found.compareLogins(s, others)
+	found.shareServerLimits(s.Fleet)
 	found.excuseStart(s)
 	found.blameSettings(s.Fleet, others)
 	found.sort()

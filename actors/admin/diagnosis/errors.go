@@ -11,6 +11,7 @@ import (
 	"fencepost/actors/admin/prose"
 	"fencepost/actors/admin/survey"
 	"fencepost/actors/lane"
+	"fencepost/actors/shard"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/senterrors"
 )
@@ -60,7 +61,13 @@ func (all *findings) checkErrors(recent senterrors.Recent, shards []survey.Shard
 			all.addErrors(Past, s, now)
 		}
 	}
-	routine := slices.DeleteFunc(groupErrors(recent.Routine, &recent, all.findEvent, elected, now), func(s *errorSeries) bool {
+	routine := groupErrors(recent.Routine, &recent, all.findEvent, elected, now)
+	for _, s := range routine {
+		if s.cause != nil && endsWait(s.example()) {
+			s.cause.fact("Statements were cancelled or timed out. %s", s.howOften(now))
+		}
+	}
+	routine = slices.DeleteFunc(routine, func(s *errorSeries) bool {
 		return s.cause != nil || s.current == 0 || s.total < leastRoutineErrors
 	})
 	for _, s := range routine[:min(len(routine), maxErrorKinds)] {
@@ -75,18 +82,25 @@ func (all *findings) findCause(e *senterrors.Entry) *Finding {
 	for _, f := range *all {
 		isOfItsShard := e.Shard != "" && f.Shard == e.Shard
 		keepsWaiting := isOfItsShard && (f.stopsShard || f.queue == pool)
-		if keepsWaiting {
+		sendsAway := f.Urgency == LostRoute && e.Message == pgerr.PrimaryElsewhere(f.Shard, "").Message
+		if keepsWaiting || sendsAway {
 			return f
 		}
 	}
 	return all.findEvent(e)
 }
 
-// findEvent returns the finding about the shutdown or the failover that has caused an error, or nil.
+// endsWait reports whether an error is that of a cancel request, statement_timeout or lock_timeout.
+func endsWait(e *senterrors.Entry) bool {
+	return e.Shard != "" && (e.Code == pgerr.QueryCanceled || e.Code == pgerr.LockNotAvailable)
+}
+
+// findEvent returns the finding about the shutdown, the long wait or the failover that has caused an error, or nil.
 func (all *findings) findEvent(e *senterrors.Entry) *Finding {
 	tellsOfShutdown := e.Message == pgerr.Shutdown().Message || e.Message == pgerr.ShutdownLogin().Message
 	for _, f := range *all {
-		if f.isShutdown && tellsOfShutdown {
+		hasWaited := endsWait(e) && f.slowPool == lane.PoolKey{Database: e.Database, ServerUser: e.ServerUser}
+		if hasWaited || f.isShutdown && tellsOfShutdown {
 			return f
 		}
 	}
@@ -152,6 +166,9 @@ func (all *findings) addErrors(urgency Urgency, s *errorSeries, now time.Time) {
 		f.login = survey.Login{Shard: e.Shard, Database: e.Database, User: e.User}
 		f.loginError = e.Message
 	}
+	if e.Shard != "" {
+		f.limit = pgerr.LimitReached(e.Code, e.Message)
+	}
 	f.refusesClients = refusesClient(e)
 	f.suspects = suspectsOfError(e)
 	f.fact("%s", s.howOften(now))
@@ -161,10 +178,21 @@ func (all *findings) addErrors(urgency Urgency, s *errorSeries, now time.Time) {
 	switch {
 	case s.endedWithElection: // The hint was written for a shard without this primary, and may advise a promotion.
 		f.step("Fencepost has found the shard's primary since. Check that the application has recovered.")
+	case disabledDatabase(e) != "":
+		f.step("Find out who ran DISABLE, because maintenance may be under way. When it is over, run ENABLE %s; on this process's admin console.",
+			shard.InCommand(disabledDatabase(e)))
 	case e.Advice != "":
 		f.step("%s", e.Advice)
 	}
 	f.step(`To find the clients, search Fencepost's log for "error sent to client" (log_pooler_errors), or the application's log for the error.`)
+}
+
+// disabledDatabase returns "" for any other error. The database can be that of auth_query, and not the client's own.
+func disabledDatabase(e *senterrors.Entry) (name string) {
+	if _, err := fmt.Sscanf(strings.TrimPrefix(e.Message, "authentication "), "database %q is disabled", &name); err != nil {
+		return ""
+	}
+	return name
 }
 
 // refusesClient reports whether Fencepost itself has refused a login.

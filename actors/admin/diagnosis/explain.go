@@ -51,15 +51,19 @@ func explain(d *survey.Shard, s *survey.Survey) []prose.Topic {
 		}
 	}
 	e.topic("Waiting")
+	queues := "The queues"
+	if s.Fleet != nil {
+		queues += " of member " + ownName(s.Fleet)
+	}
 	switch q := d.Queue; {
 	case s.LoopsError != "":
 		e.say("The queues are unknown: an event loop did not answer in time.")
 	case q.Waiting > 0:
-		e.say("The queues hold %s; the first has waited %s.", prose.Count(q.Waiting, "client"), prose.Duration(q.Oldest))
+		e.say("%s hold %s; the first has waited %s.", queues, prose.Count(q.Waiting, "client"), prose.Duration(q.Oldest))
 	case e.View.Refuse && (e.View.Elected == "" || e.State == health.Failover):
 		e.say("Writes are refused at once (failover_policy).")
 	default:
-		e.say("The queues are empty.")
+		e.say("%s are empty.", queues)
 	}
 	if all := d.Stories; len(all) > 0 && !all[len(all)-1].Elected.IsZero() {
 		s := all[len(all)-1]

@@ -54,8 +54,14 @@ type Finding struct {
 	localCause string
 	// suspects are the settings that can cause this, the likeliest first.
 	suspects []suspect
-	// console says how to reach the console of the member that has sent the finding.
-	console string
+	// limit is the limit on connections that keeps the clients from a server, if there is one.
+	limit string
+	// slowPool is the pool whose statements wait on the server or fill it, so that clients cancel them.
+	slowPool lane.PoolKey
+	// queueHead is the server process at the head of a lock queue. soleWaiter is the one that waits for a lock, if there is only one.
+	queueHead, soleWaiter string
+	// consoles say how to reach the members on which the steps run.
+	consoles []string
 }
 
 // Urgency orders findings. The lowest value comes first. The values travel between members, so released ones must stay.
@@ -114,6 +120,8 @@ const (
 func (f *Finding) fact(format string, args ...any) {
 	f.Facts = append(f.Facts, fmt.Sprintf(format, args...))
 }
+
+func (f *Finding) leadWithFact(text string) { f.Facts = slices.Insert(f.Facts, 0, text) }
 
 func (f *Finding) step(format string, args ...any) {
 	f.Steps = append(f.Steps, fmt.Sprintf(format, args...))

@@ -58,9 +58,13 @@ func (d shardDiagnosis) knowsOldPrimary() bool {
 	return d.Held.OldPrimary != "" && d.Held.OldPrimary != d.Held.Candidate
 }
 
-// hint is that of SHOW SHARDS, without the part that twoPrimaries gives as steps.
+// hint is that of SHOW SHARDS, without the part that a finding has better steps for.
 func (d shardDiagnosis) hint() string {
 	if d.Held.Contested() && strings.Contains(d.View.Hint, "ACCEPT") {
+		return sourceHint(d.Row)
+	}
+	isAboutTheirPrimary := strings.HasPrefix(d.View.Hint, "Another member sees") && d.lacksAddressOfPrimary()
+	if isAboutTheirPrimary { // That hint offers FORGET for a server that is gone, but this one answers other members.
 		return sourceHint(d.Row)
 	}
 	return Hint(d.Row)

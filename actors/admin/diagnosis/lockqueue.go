@@ -72,7 +72,7 @@ func (c *Crowd) describeBlockers() string {
 	if more := len(c.ahead) - 1; more > 0 {
 		text += "The queue has " + prose.Count(more, "more such statement") + ". "
 	}
-	return text + "Its own blocker does not block them. " + c.root.describe()
+	return text + "The clients wait only for the " + first.command() + ", which in turn waits for a blocker. " + c.root.describe()
 }
 
 func (c *Crowd) queueSteps() []string {
@@ -99,4 +99,23 @@ func (c *Crowd) queueSteps() []string {
 func (r *blocker) mayNeverEnd() bool {
 	isIdle := r.State == frontend.IdleInTransaction && r.InState >= survey.LastingRoot && !r.IsBackup()
 	return isIdle || r.Kind == survey.PreparedTransaction
+}
+
+func processAt(host string, pid uint32) string { return fmt.Sprint(host, " ", pid) }
+
+// noteWaits records what else follows from the waits of a crowd, so that it is not reported as a further problem.
+func (f *Finding) noteWaits(c *Crowd) {
+	f.slowPool = c.Pool
+	if c.ahead != nil {
+		f.queueHead = processAt(c.root.Host, c.ahead[0].ServerPID)
+	}
+}
+
+// dropQueueHeads removes the finding of a queue's first statement, which can be in another pool or member. That of the queue describes it.
+func (all *findings) dropQueueHeads() {
+	isHead := map[string]bool{}
+	for _, f := range *all {
+		isHead[f.queueHead] = f.queueHead != ""
+	}
+	*all = slices.DeleteFunc(*all, func(f *Finding) bool { return len(f.Members) < 2 && isHead[f.soleWaiter] })
 }

@@ -25,12 +25,12 @@ func mergeFleet(s *survey.Survey, own findings, others []member) findings {
 	if s.Fleet == nil || len(s.Fleet.Members) < 2 {
 		return own
 	}
-	members := append(slices.Clone(others), member{name: ownName(s.Fleet), isSelf: true, found: own})
+	members := append(slices.Clone(others), member{name: ownName(s.Fleet), isSelf: true, found: own, console: s.Console})
 	slices.SortStableFunc(members, func(a, b member) int { return cmp.Compare(a.name, b.name) })
 	var merged findings
 	for _, alike := range groupAlike(members) {
 		f := mergeAlike(alike, s.Fleet.Alive)
-		f.followFirstStep(members)
+		f.followSteps(members)
 		merged = append(merged, f)
 	}
 	for _, m := range others {
@@ -44,6 +44,9 @@ func mergeFleet(s *survey.Survey, own findings, others []member) findings {
 }
 
 func ownName(d *cluster.Description) string {
+	if d == nil {
+		return ""
+	}
 	for i := range d.Members {
 		if d.Members[i].Self {
 			return d.Members[i].Member
@@ -95,10 +98,23 @@ func mergeAlike(alike []sighting, alive int) *Finding {
 	}
 	f.Headline = "On " + where + ": " + thatMember.Replace(f.Headline)
 	chosen.at.nameIn(&f)
+	f.coverOthers(chosen.at.name)
 	if len(f.Members) > 1 || !chosen.at.isSelf {
 		f.fact("These details are from member %s. Run console commands there, unless a step names another member.", chosen.at.name)
 	}
 	return &f
+}
+
+// coverOthers extends steps that were written for one member to the others that have the finding.
+func (f *Finding) coverOthers(author string) {
+	others := listNames(slices.DeleteFunc(slices.Clone(f.Members), func(name string) bool { return name == author }))
+	switch {
+	case others == "" || len(f.Steps) == 0:
+	case f.localCause != "":
+		f.Steps[0] += " Take these steps for " + others + " too."
+	case strings.Contains(strings.Join(f.Steps, " "), "member "+author): // A command such as KILL_CLIENT must not be repeated elsewhere.
+		f.step("If the problem then remains on %s, run fencepost explain again for the steps there.", others)
+	}
 }
 
 // thatMember rewords a headline that follows the members' names.
@@ -125,7 +141,7 @@ func (m *member) nameIn(f *Finding) {
 		return
 	}
 	f.Subject = AboutFleet // This member's tables do not have the figures.
-	f.console = m.howToReach()
+	f.consoles = []string{m.howToReach()}
 }
 
 // replaceOutsideCommands keeps a command fit to be copied, whatever the names in it are.
@@ -140,12 +156,12 @@ func replaceOutsideCommands(r *strings.Replacer, text string) string {
 	return result.String() + r.Replace(text[done:])
 }
 
-// howToReach returns "" for this member. A healthy member sends no summary, so the port of its console is unknown.
+// howToReach says how to open the console. A healthy member sends no summary, so the port of its console is unknown.
 func (m *member) howToReach() string {
 	machine := m.address[:max(0, strings.LastIndexByte(m.address, ':'))]
 	switch {
 	case m.isSelf:
-		return ""
+		return howToReachConsole(m.console, "the admin console of member "+m.name+", run this on its machine")
 	case m.console.Port == 0:
 		return fmt.Sprintf("To open the admin console of member %s, connect with psql to the database fencepost of that member itself (on %s), "+
 			"not through a load balancer.", m.name, machine)
@@ -153,15 +169,21 @@ func (m *member) howToReach() string {
 	return safetext.Line(howToReachConsole(m.console, fmt.Sprintf("the admin console of member %s, run this on its machine (%s)", m.name, machine)))
 }
 
-// followFirstStep offers the console that the first step names. A blocker can be the client of a member at which nobody waits.
-func (f *Finding) followFirstStep(members []member) {
-	if len(f.Steps) == 0 {
-		return
-	}
-	for i := range members {
-		if strings.Contains(f.Steps[0]+" ", "console of member "+members[i].name+". ") {
-			f.console = members[i].howToReach()
+// followSteps offers the consoles that the steps name. A blocker can be the client of a member at which nobody waits.
+func (f *Finding) followSteps(members []member) {
+	var named []string
+	withoutPunctuation := strings.NewReplacer(". ", " ", ", ", " ")
+	for _, step := range f.Steps {
+		words := withoutPunctuation.Replace(step + " ")
+		for i := range members {
+			m := &members[i]
+			if strings.Contains(words, "console of member "+m.name+" ") && !slices.Contains(named, m.howToReach()) {
+				named = append(named, m.howToReach())
+			}
 		}
+	}
+	if named != nil {
+		f.consoles = named
 	}
 }
 
@@ -178,15 +200,14 @@ func listNames(names []string) string {
 	return safetext.Line(strings.Join(names[:last], ", ") + " and " + names[last])
 }
 
-// firstConsole says how to reach the console on which the steps of the first finding run.
-func (all *findings) firstConsole(s *survey.Survey) string {
-	own := "the admin console, run this on Fencepost's machine"
+// firstConsoles say how to reach the consoles on which the steps of the first finding run.
+func (all *findings) firstConsoles(s *survey.Survey) []string {
+	if len(*all) > 0 && (*all)[0].consoles != nil {
+		return (*all)[0].consoles
+	}
 	if slices.ContainsFunc(*all, func(f *Finding) bool { return len(f.Members) > 0 }) {
-		own = fmt.Sprintf("the admin console of member %s, run this on its machine", ownName(s.Fleet))
+		self := member{name: ownName(s.Fleet), isSelf: true, console: s.Console}
+		return []string{self.howToReach()}
 	}
-	own = howToReachConsole(s.Console, own)
-	if len(*all) == 0 {
-		return own
-	}
-	return cmp.Or((*all)[0].console, own)
+	return []string{howToReachConsole(s.Console, "the admin console, run this on Fencepost's machine")}
 }

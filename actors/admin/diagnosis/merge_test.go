@@ -79,7 +79,7 @@ func TestAnotherMembersTextStaysOneLine(t *testing.T) {
 	s.Fleet.Members[1].Member = odd
 	d := Diagnose(s)
 	f := d.Findings[0]
-	has(t, fmt.Sprint(d.Console, f.Shard, f.Headline, f.Facts, f.Steps), "a [2J b", "!\x1b", "!\n", "!\u202e")
+	has(t, fmt.Sprint(d.Consoles, f.Shard, f.Headline, f.Facts, f.Steps), "a [2J b", "!\x1b", "!\n", "!\u202e")
 }
 
 func TestRoutineIsOnlyANotice(t *testing.T) {
@@ -112,7 +112,7 @@ func TestTheConsoleIsThatOfTheFirstStep(t *testing.T) {
 	t.Parallel()
 	blocked := Summary{Findings: []Told{{Steps: []string{"Run KILL_CLIENT 3; on the console of member m02. That releases its locks."}}}}
 	for self := 1; self <= 2; self++ {
-		has(t, Diagnose(fleetSeenBy(self, 3, map[int]Summary{3: blocked})).Console, "member m02", "!m03")
+		has(t, fmt.Sprint(Diagnose(fleetSeenBy(self, 3, map[int]Summary{3: blocked})).Consoles), "member m02", "!m03")
 	}
 }
 
@@ -152,7 +152,7 @@ func TestOnlyAStricterSettingIsBlamed(t *testing.T) {
 		{pgerr.IdleTransactionTimeout(), "fencepost.transaction_timeout", "1s", "0s", "!differ"},
 		{pgerr.CertificateFailed("bob", false), "users.bob", drift.Absent, drift.Present, "users.bob is missing on m01"},
 		{pgerr.CertificateFailed("bob", false), "users.eve", drift.Absent, drift.Present, "!m02"},
-		{pgerr.CertificateFailed("bob", false), "users.eve", drift.Absent, drift.Present, "!auth_hba_file"},
+		{pgerr.CertificateFailed("bob", false), "users.eve", drift.Absent, drift.Present, "If it fails there too, correct the client"},
 	} {
 		var log senterrors.Log
 		for range leastRoutineErrors {
@@ -183,4 +183,21 @@ func TestOddNamesSurviveInCommands(t *testing.T) {
 		paused := Summary{Findings: []Told{{Steps: []string{howToResume(name, []survey.Pause{{Database: name}})}}}}
 		has(t, Diagnose(fleetSeenBy(1, 2, map[int]Summary{2: paused})).Findings[0].Steps[0], want+" on the admin console of member m02")
 	}
+}
+
+func TestAnUnrelatedDifferenceIsNamedButNotBlamed(t *testing.T) {
+	t.Parallel()
+	var log senterrors.Log
+	for range leastRoutineErrors {
+		log.Add(senterrors.Recipient{User: "bob"}, pgerr.AuthDatabaseDisabled("all users"))
+	}
+	s := fleetSeenBy(1, 2, nil)
+	s.Errors = log.Recent()
+	values := []drift.Value{{Text: "transaction", Members: []string{"m02"}}, {Text: "session", Members: []string{"m01"}}}
+	s.Fleet.Differences = []drift.Difference{{Key: "fencepost.pool_mode", Values: values}}
+	summary := Summarize(s)
+	has(t, summary.Findings[0].Steps[0], `ENABLE "all users";`)
+	has(t, fmt.Sprint(summary.Findings[0].Facts), `pool_mode is "session" on m01`)
+	s.Fleet.Members[1].Summary = string(summary.Encode())
+	has(t, fmt.Sprint(Diagnose(s).Findings[0]), "!pool_mode", "remains on m02")
 }

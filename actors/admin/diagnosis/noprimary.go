@@ -18,8 +18,10 @@ func (d shardDiagnosis) noPrimary() {
 	}
 	f := d.add(Outage, "has no primary")
 	f.fact("This process has had no server to write to for %s. Reason: %s.", prose.Duration(d.now.Sub(d.View.Since)), withoutJargon(whyNoPrimary(d.Row)))
-	if d.View.Hint != "" && !d.isCutOff && d.detour() == nil {
-		f.step("%s", Hint(d.Row))
+	d.tellAddresses(f)
+	hasHint := d.View.Hint != "" && d.hint() != ""
+	if hasHint && !d.isCutOff && d.detour() == nil {
+		f.step("%s", d.hint())
 	}
 	hasCause := d.blameProbe(f, ", and ")
 	d.quoteProbes(f)
@@ -42,7 +44,7 @@ func (d shardDiagnosis) noPrimary() {
 		d.adviseOnDeadPrimary(f)
 		return
 	}
-	if hint := Hint(d.Row); hint != "" && !slices.Contains(f.Steps, hint) {
+	if hint := d.hint(); hint != "" && !slices.Contains(f.Steps, hint) {
 		f.step("%s", hint)
 	}
 	if len(d.Sources) > 0 {

@@ -129,6 +129,10 @@ func (all *findings) addFullPool(p *survey.Pool, c *Crowd) {
 	if f.blamesPoolSize || c.cause == slow || c.cause == lengthy { // Locks and idle transactions fill a pool of any size.
 		f.suspects = suspectsOfQueue(p)
 	}
+	if p.Spec.Session && c.root == nil {
+		f.suspects = append(f.suspects, suspectsOfSessionMode(p)...)
+	}
+	f.noteWaits(c)
 	// The cause names the pool and its holders, so the queue is told in relation to them.
 	f.Facts = []string{c.Cause()}
 	if f.clients > 0 {
@@ -141,6 +145,7 @@ func (all *findings) addFullPool(p *survey.Pool, c *Crowd) {
 	f.Steps = append(f.Steps, c.steps()...)
 	switch {
 	case c.blamesLimit(): // The connections of quick_pool_size would count against the limit too.
+		f.limit = c.limit
 	case c.limit != "":
 		f.fact("The pool cannot grow%s.", becauseOfLimit(c.limit))
 		f.step("%s", adviceAtLimit(c.limit))
@@ -170,6 +175,7 @@ func (all *findings) addStall(p *survey.Pool) {
 	case isFull && p.Stall.Limit != "":
 		f := all.addQueue(p, clientsWait+becauseOfLimit(p.Stall.Limit))
 		f.suspects = suspectsOfQueue(p)
+		f.limit = p.Stall.Limit
 		f.step("%s", adviceAtLimit(p.Stall.Limit))
 	case isFull:
 		f := all.addQueue(p, clientsWait+" for a server connection")
@@ -177,7 +183,8 @@ func (all *findings) addStall(p *survey.Pool) {
 	default:
 		f := all.addQueue(p, clientsWait+" for a server connection: "+prose.Printable(e.Message))
 		f.Kind = clientsWait + " with " + e.Code
-		if p.Stall.LoginError != nil {
+		f.limit = pgerr.LimitReached(e.Code, e.Message)
+		if p.Stall.LoginError != nil || pgerr.MayBeFailedLogin(e.Code) {
 			f.blameLoginOf(p, e.Message)
 		}
 		f.fact("The pool has %d of %d connections open.", p.Open(), p.Spec.Size)

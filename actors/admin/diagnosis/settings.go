@@ -42,7 +42,7 @@ func (all *findings) checkSettings(d *cluster.Description, now time.Time) {
 		f.fact("They differ in %s.", prose.Count(more, "more setting"))
 	}
 	if f.Urgency == Planned {
-		f.fact("A difference is normal while a change is rolled out. It counts as a problem if it stays so for %s.", prose.Duration(drift.Grace))
+		f.fact("Unless a change is being rolled out, make the members agree. This note becomes a warning after %s.", prose.Duration(drift.Grace))
 		return
 	}
 	f.step("Decide which value is meant. Put it in the settings file of each member that has another, and run RELOAD there. " +

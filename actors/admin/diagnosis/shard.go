@@ -32,6 +32,8 @@ type shardDiagnosis struct {
 	isCutOff bool
 	// reachedBy are the other members that have just had an answer from the primary.
 	reachedBy []string
+	// theirPrimary is the address at which they have it.
+	theirPrimary role.Host
 }
 
 // checkShard adds the findings of a shard. It runs after checkFleet.
@@ -44,13 +46,17 @@ func (all *findings) checkShard(described *survey.Shard, s *survey.Survey) {
 	}
 	d := shardDiagnosis{Row: described.Row, found: all, now: s.At, survey: s}
 	d.isCutOff = slices.ContainsFunc(*all, func(f *Finding) bool { return f.Urgency == CutOff })
-	d.reachedBy, _ = primaryOfOthers(s, described)
+	d.reachedBy, d.theirPrimary = primaryOfOthers(s, described)
 	d.lostCommits()
 	before := len(*all)
-	d.primary()
-	d.lostRoute()
-	blamePrimary((*all)[before:], described, s)
-	stopsClients := d.View.Elected == "" || !d.View.Unanswered.IsZero()
+	if d.hasWrongHosts() {
+		d.wrongHosts()
+	} else {
+		d.primary()
+		d.lostRoute()
+		blamePrimary((*all)[before:], described, s)
+	}
+	stopsClients := d.View.Elected == "" || !d.View.Unanswered.IsZero() || d.detour() != nil
 	if stopsClients && len(*all) > before {
 		(*all)[len(*all)-1].stopsShard = true
 	}
@@ -131,17 +137,29 @@ func (d shardDiagnosis) lostRoute() {
 		return
 	}
 	writer := detour.Writers[0].Name
-	f := d.add(LostRoute, "has a primary that works for member "+writer+", but not for this one")
+	f := d.add(LostRoute, "has a primary that "+writer+" can use and this member cannot")
 	f.Kind = "lost route"
-	f.fact("This member refuses the logins that need that primary, so that they try another member.")
-	if d.survey.Readiness.Unready {
-		f.fact("Its /readyz returns 503.")
-	} else {
-		f.fact("It stays ready, because no member with that primary serves everything that this one does.")
-	}
+	d.tellAddresses(f)
+	d.tellDetour(f)
 	d.blameProbe(f, ", because ")
 	f.step("Promote nothing. Compare SHOW REPLICATION here and at %s, and check the network from this machine to the primary.", writer)
-	f.step("If the repair takes long, stop this member, so that its connected clients move too.")
+	if d.lacksAddressOfPrimary() {
+		f.step("If the shard's hosts setting lacks the server at %s, add it and run RELOAD.", d.theirPrimary)
+	}
+	f.step(stopIfRepairIsSlow)
+}
+
+const stopIfRepairIsSlow = "If the repair takes long, stop this member, so that its connected clients move too."
+
+func (d shardDiagnosis) tellDetour(f *Finding) {
+	if d.detour() == nil {
+		return
+	}
+	ready := "It stays ready, because no member with that primary serves everything that this one does."
+	if d.survey.Readiness.Unready {
+		ready = "Its /readyz returns 503."
+	}
+	f.fact("This member refuses the logins that need that primary, so that they try another member. %s", ready)
 }
 
 func (d shardDiagnosis) readOnlyPrimary(host string) {

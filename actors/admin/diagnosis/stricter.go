@@ -48,20 +48,33 @@ func suspectsOfQueue(p *survey.Pool) []suspect {
 	return []suspect{{"fencepost.default_pool_size", size}, {"databases." + p.Key.Database + ".pool_size", size}, {"databases.*.pool_size", size}}
 }
 
+// suspectsOfSessionMode are the settings that can have put a pool into that mode.
+func suspectsOfSessionMode(p *survey.Pool) []suspect {
+	return []suspect{{key: "fencepost.pool_mode"}, {key: "databases." + p.Key.Database + ".pool_mode"}, {key: "databases.*.pool_mode"}}
+}
+
 // blameSettings runs after all other checks. fleet is nil without a fleet.
 func (all *findings) blameSettings(fleet *cluster.Description, others []member) {
 	if fleet == nil {
 		return
 	}
 	for _, f := range *all {
-		for _, s := range f.suspects {
-			at := slices.IndexFunc(fleet.Differences, func(d drift.Difference) bool { return d.Key == s.key })
-			if at >= 0 && s.explains(f, fleet.Differences[at].ByMember(), ownName(fleet), others) {
-				f.blameSetting(fleet.Differences[at])
-				break
-			}
+		if !f.blameStricterSetting(fleet, others) {
+			f.noteOddSettings(fleet, others)
 		}
 	}
+}
+
+// blameStricterSetting reports whether it has found one.
+func (f *Finding) blameStricterSetting(fleet *cluster.Description, others []member) bool {
+	for _, s := range f.suspects {
+		at := slices.IndexFunc(fleet.Differences, func(d drift.Difference) bool { return d.Key == s.key })
+		if at >= 0 && s.explains(f, fleet.Differences[at].ByMember(), ownName(fleet), others) {
+			f.blameSetting(fleet.Differences[at])
+			return true
+		}
+	}
+	return false
 }
 
 // explains reports whether some members have a more generous value, and none of them has the finding.
@@ -79,6 +92,10 @@ func (f *Finding) blameSetting(d drift.Difference) {
 	} else {
 		f.Headline += "; " + d.Setting() + " is stricter than on other members"
 	}
+	f.adviseOnDifference(d)
+}
+
+func (f *Finding) adviseOnDifference(d drift.Difference) {
 	f.Steps = slices.Insert(f.Steps, 0, "The settings differ: "+tellDifference(d)+
 		". Unless that is intended, correct the settings of this member, and run RELOAD; on this process's admin console.")
 }

@@ -24,13 +24,14 @@ type Summary struct {
 
 // Told is the part of a Finding that travels.
 type Told struct {
-	Kind, Shard  string
-	Urgency      Urgency
-	Subject      Subject
-	Headline     string
-	Facts, Steps []string
-	Clients      int
-	LocalCause   string
+	Kind, Shard           string
+	Urgency               Urgency
+	Subject               Subject
+	Headline              string
+	Facts, Steps          []string
+	Clients               int
+	LocalCause            string
+	QueueHead, SoleWaiter string `json:",omitempty"`
 
 	// loginToTry is zero unless a trial could show that the cause is at this member.
 	loginToTry survey.Login
@@ -52,7 +53,8 @@ func Summarize(s *survey.Survey) Summary {
 			continue
 		}
 		told := Told{Kind: f.Kind, Shard: f.Shard, Urgency: f.Urgency, Subject: f.Subject,
-			Headline: f.Headline, Facts: f.Facts, Steps: f.Steps, Clients: f.clients, LocalCause: f.localCause}
+			Headline: f.Headline, Facts: f.Facts, Steps: f.Steps, Clients: f.clients, LocalCause: f.localCause,
+			QueueHead: f.queueHead, SoleWaiter: f.soleWaiter}
 		if slices.ContainsFunc(others, func(m member) bool { return !m.has(f) }) {
 			told.loginToTry = f.login
 		}
@@ -205,7 +207,8 @@ func readMember(row *cluster.MemberRow) member {
 	for _, t := range summary.Findings {
 		t = t.bounded()
 		m.found = append(m.found, &Finding{Kind: t.Kind, Shard: t.Shard, Urgency: t.Urgency, Subject: t.Subject,
-			Headline: t.Headline, Facts: t.Facts, Steps: t.Steps, clients: t.Clients, localCause: t.LocalCause})
+			Headline: t.Headline, Facts: t.Facts, Steps: t.Steps, clients: t.Clients, localCause: t.LocalCause,
+			queueHead: t.QueueHead, soleWaiter: t.SoleWaiter})
 	}
 	return m
 }

@@ -11,7 +11,7 @@ var command = regexp.MustCompile(strings.Join([]string{
 	`(ACCEPT|FORGET) \S+;`,
 	`KILL_CLIENT \d+;?`,
 	`RELOAD;`,
-	`RESUME( [^\s";]+| ("[^"]*")+)?( FLEET)?;`,
+	`(RESUME|ENABLE)( [^\s";]+| ("[^"]*")+)?( FLEET)?;`,
 	`SET quick_pool_size = \d+;`,
 	`SHOW [A-Z]+\b`,
 	`SELECT pg_\w+\(\d*\);?`,

@@ -21,7 +21,11 @@ func (x *Request) diagnose() *diagnosis.Diagnosis {
 func Explanations(d *diagnosis.Diagnosis) *Table {
 	t := &Table{Columns: "sss", Names: []string{"shard", "topic", "text"}}
 	for _, shard := range d.Shards {
-		for _, topic := range append(findingTopics(d.FindingsOf(shard.Name), d.Console), shard.Explanation...) {
+		topics := findingTopics(d.FindingsOf(shard.Name), d.Consoles)
+		if d.Member != "" {
+			topics = append(topics, prose.Topic{Name: "This member", Sentences: []string{"You are on member " + d.Member + ". What follows is only its own view."}})
+		}
+		for _, topic := range append(topics, shard.Explanation...) {
 			for _, sentence := range topic.Sentences {
 				t.Add(shard.Name, topic.Name, sentence)
 			}
@@ -30,7 +34,7 @@ func Explanations(d *diagnosis.Diagnosis) *Table {
 	return t
 }
 
-func findingTopics(found []*diagnosis.Finding, console string) (topics []prose.Topic) {
+func findingTopics(found []*diagnosis.Finding, consoles []string) (topics []prose.Topic) {
 	for _, f := range found {
 		if !f.IsProblem() {
 			topics = append(topics, prose.Topic{Name: "Note", Sentences: slices.Concat([]string{f.Headline + "."}, f.Facts)})
@@ -43,7 +47,7 @@ func findingTopics(found []*diagnosis.Finding, console string) (topics []prose.T
 	if !slices.ContainsFunc(found, (*diagnosis.Finding).IsProblem) {
 		return append(topics, prose.Topic{Name: "What to do", Sentences: []string{"Nothing."}})
 	}
-	return append(topics, prose.Topic{Name: "Admin console", Sentences: []string{console}})
+	return append(topics, prose.Topic{Name: "Admin console", Sentences: consoles})
 }
 
 // showFindings is SHOW FINDINGS, which PgBouncer does not have.
@@ -51,16 +55,16 @@ func showFindings(x *Request) *Table { return Findings(x.diagnose()) }
 
 // Findings has a row for each finding, the most urgent first. If there is none, one row says so.
 func Findings(d *diagnosis.Diagnosis) *Table {
-	t := &Table{Columns: "ssss", Names: []string{"severity", "shard", "headline", "first_step"}}
+	t := &Table{Columns: "sssss", Names: []string{"severity", "shard", "headline", "first_step", "answered_by"}}
 	if len(d.Findings) == 0 {
-		t.Add(string(diagnosis.OK), null{}, d.Headline(), null{})
+		t.Add(string(diagnosis.OK), null{}, d.Headline(), null{}, OrNull(d.Member))
 	}
 	for _, f := range d.Findings {
 		var step any = null{}
 		if len(f.Steps) > 0 {
 			step = f.Steps[0]
 		}
-		t.Add(string(f.Severity()), OrNull(f.Shard), f.Headline, step)
+		t.Add(string(f.Severity()), OrNull(f.Shard), f.Headline, step, OrNull(d.Member))
 	}
 	return t
 }

@@ -52,12 +52,17 @@ func PlainText(d *diagnosis.Diagnosis, version string) string {
 		lines = append(lines, "")
 	}
 	if slices.ContainsFunc(d.Findings, (*diagnosis.Finding).IsProblem) {
-		lines = append(lines, d.Console, "")
+		lines = append(lines, d.Consoles...)
+		lines = append(lines, "")
 	}
 	for i := range lines { // A name with a line break must not be able to add a line of advice.
 		lines[i] = strings.ReplaceAll(lines[i], "\n", " ")
 	}
-	lines = append(lines, "Fencepost "+version, routesText, "Shards")
+	heading := "Shards"
+	if d.Member != "" {
+		heading += ", as this member (" + d.Member + ") sees them"
+	}
+	lines = append(lines, "Fencepost "+version, routesText, heading)
 	for _, shard := range d.Shards {
 		lines = append(lines, "  "+shard.Name+": "+shardInBrief(shard.Described))
 	}

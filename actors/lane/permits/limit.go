@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"fencepost/internal/mono"
+	"fencepost/internal/pgerr"
 )
 
 // scope is the kind of a limit. Shares are divided in this order, so narrow limits come before wide ones.
@@ -30,9 +31,9 @@ var settings = [scopes]string{
 	ofServer:         "max_server_connections",
 	ofListeners:      "fleet_max_server_connections",
 	ofFleet:          "fleet_max_server_connections",
-	shownForDatabase: "the database's CONNECTION LIMIT",
-	shownForRole:     "the role's CONNECTION LIMIT",
-	shownForServer:   "the server's max_connections",
+	shownForDatabase: pgerr.LimitOfDatabase,
+	shownForRole:     pgerr.LimitOfRole,
+	shownForServer:   pgerr.LimitOfServer,
 }
 
 // limit is one limit on one server. Its queue is empty unless it is full.

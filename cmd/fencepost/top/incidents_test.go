@@ -63,6 +63,7 @@ func pageShows(t *testing.T, want *incident.Incident, d *diagnosis.Diagnosis) {
 func plainTextShows(t *testing.T, want *incident.Incident, d *diagnosis.Diagnosis) {
 	text := web.PlainText(d, "1")
 	same(t, "the plain text's headline", find(text, `^(.*?)\n.*What to do`), want.Problem())
+	same(t, "the plain text's member", find(text, `as this member \((.*?)\) sees`), d.Member)
 	same(t, "the plain text's first step", find(text, `\n  1\. (.*?)\n`), want.FirstStep)
 }
 
@@ -71,6 +72,11 @@ func explainShows(t *testing.T, want *incident.Incident, d *diagnosis.Diagnosis)
 	text := strings.Join(explanation(rowsOf(show.Explanations(d)), unwrapped), "\n")
 	same(t, "explain's headline", find(text, `^\nShard \S+\n\nWhat is wrong\n(.*?)\.\n`), want.Problem())
 	same(t, "explain's first step", find(text, `What to do\n  - (.*?)\n`), cmp.Or(want.FirstStep, "Nothing."))
+	for _, words := range want.Says {
+		if !strings.Contains(text, words) {
+			t.Errorf("explain does not say %q:%s", words, text)
+		}
+	}
 	for _, words := range want.Never {
 		if strings.Contains(text, words) {
 			t.Errorf("explain says %q:%s", words, text)
@@ -88,6 +94,7 @@ func topShows(t *testing.T, want *incident.Incident, d *diagnosis.Diagnosis) {
 	same(t, "top's first lines", find(screen, `^(.*?)\n(?:Run fencepost explain for|Fencepost m1)`), want.Headline+" "+want.FirstStep)
 	severityOfColour := map[color.Color]string{color.Green: "ok", color.Olive: "warning", color.Red: "critical"}
 	same(t, "top's colour", severityOfColour[lines[0].style.GetForeground()], want.Severity)
+	same(t, "top's member", find(screen, `This member \((.*?)\) sees`), d.Member)
 	same(t, "top's height", strconv.Itoa(len(lines)), "30")
 }
 

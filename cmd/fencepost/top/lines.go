@@ -57,6 +57,9 @@ func (m *model) summary() line {
 		return line{"No answer, trying again: " + m.lost, strong.Foreground(color.Red)}
 	}
 	var first, rest string
+	if len(m.findings) > 0 && m.findings[0]["answered_by"] != "" {
+		first = "This member (" + m.findings[0]["answered_by"] + ") sees "
+	}
 	for _, s := range m.shards {
 		text := fmt.Sprintf("%s: %s, primary %s, %s waiting   ", s["name"], cmp.Or(s["state"], "no answer"), cmp.Or(s["elected"], "none"), cmp.Or(s["waiting"], "?"))
 		if slices.ContainsFunc(m.findings, func(f row) bool { return f["shard"] == s["name"] }) {

@@ -27,7 +27,7 @@ func TestMemberRestartsAfterThePrimarysCertificateExpired(t *testing.T) {
 	verifying := fmt.Sprintf("[fencepost]\nserver_tls_sslmode = 'verify-ca'\nserver_tls_ca_file = %q", ca.CA)
 	Must(t, m.Rewrite(strings.Replace(File(t, m.File), "[fencepost]", verifying, 1)))
 	Must(t, m.Start(t.Context()))
-	page := LeadsWith(t, m.Fencepost, "Shard main has a primary that works for member m2, but not for that one, because TLS")
+	page := LeadsWith(t, m.Fencepost, "Shard main has a primary that m2 can use and that member cannot, because TLS")
 	first, _, _ := strings.Cut(page, "\n\n")
 	Mentions(t, "the first finding", first, "certificate has expired", "1. Renew", "Promote nothing")
 	Same(t, "it advises a promotion", strings.Contains(page, "promote a standby"), false)

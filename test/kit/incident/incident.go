@@ -18,6 +18,8 @@ type Incident struct {
 	// Staging says what was done to get this survey.
 	Staging                       string
 	Severity, Headline, FirstStep string
+	// Says are words that must be in the explanation.
+	Says []string `json:",omitempty"`
 	// Never are words that must be nowhere in the explanation.
 	Never  []string       `json:",omitempty"`
 	Survey *survey.Survey `json:",omitempty"`

@@ -16,7 +16,7 @@ const maxFindings = 10
 func (s *Status) Fill(taken *survey.Survey, d *diagnosis.Diagnosis) {
 	s.At = taken.At
 	s.Headline = d.Headline()
-	s.Console = d.Console
+	s.Consoles = d.Consoles
 	s.Findings = d.Findings[:min(len(d.Findings), maxFindings)]
 	s.MoreFindings = len(d.Findings) - len(s.Findings)
 	s.Fleet = show.FleetOf(taken)

@@ -43,7 +43,7 @@ type Status struct {
 	Headline      string
 	Findings      []*diagnosis.Finding // the most urgent first
 	MoreFindings  int                  // that are left out
-	Console       string               // how to reach the admin console
+	Consoles      []string             // how to reach the admin console
 	Problems      []string             // why a list is incomplete
 	Shards        []Shard
 	Stories       []story.Story // newest first

@@ -1,0 +1,55 @@
+package diagnosis
+
+import (
+	"slices"
+	"strings"
+
+	"fencepost/actors/monitor"
+	"fencepost/actors/shard"
+)
+
+// This file is about a member whose hosts do not lead to the primary that the others use.
+
+// lacksAddressOfPrimary is no fault in itself, because members can reach one server at different addresses.
+func (d shardDiagnosis) lacksAddressOfPrimary() bool {
+	isMissing := d.View.Elected == "" && !ReplicasOnly(d.Row) && !needsDecision(d.Row)
+	return isMissing && d.theirPrimary != "" && d.Host(d.theirPrimary).Host == ""
+}
+
+// hasWrongHosts reports whether no host is likely to be that primary under another address.
+func (d shardDiagnosis) hasWrongHosts() bool {
+	mayBePrimary := func(h shard.HostRow) bool {
+		isResolvedName := h.Name != string(h.Host) && h.MonitorCause != monitor.NoAddress
+		return !isResolvedName && (failsLogin(&h) || h.Last.Asked.IsZero())
+	}
+	return d.lacksAddressOfPrimary() && d.runningCandidate() == nil && !slices.ContainsFunc(d.Hosts, mayBePrimary)
+}
+
+func (d shardDiagnosis) wrongHosts() {
+	f := d.add(LostRoute, "has no primary, because none of this member's hosts leads to "+string(d.theirPrimary)+", which other members use")
+	d.tellAddresses(f)
+	d.tellDetour(f)
+	f.step("Compare the shard's hosts setting of this member with that of %s, and run getent hosts for each name on both machines. "+
+		"Correct DNS or /etc/hosts on this machine, or the setting. Then run RELOAD; on this process's admin console.", d.reachedBy[0])
+	if hint := d.hint(); hint != "" {
+		f.step("%s", hint)
+	}
+	f.step("Promote nothing: the primary is running.")
+	f.step(stopIfRepairIsSlow)
+}
+
+func (d shardDiagnosis) tellAddresses(f *Finding) {
+	if !d.lacksAddressOfPrimary() {
+		return
+	}
+	var hosts []string
+	for i := range d.Hosts {
+		h := &d.Hosts[i]
+		text := string(h.Host)
+		if h.Name != text {
+			text = h.Name + " resolves to " + text
+		}
+		hosts = append(hosts, text)
+	}
+	f.fact("The primary answers %s at %s. This member has only these hosts: %s.", listNames(d.reachedBy), d.theirPrimary, strings.Join(hosts, "; "))
+}
