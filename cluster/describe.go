@@ -33,6 +33,8 @@ type Description struct {
 	Obstacles   []Obstacle
 	// Twins has a sentence for each name or peer_id that several members use.
 	Twins []string
+	// Crashes are those that this member has witnessed, the oldest first.
+	Crashes []Crash
 }
 
 // MemberRow is one run of one process.
@@ -102,6 +104,7 @@ func (f *fleet) onRoll(now time.Time) []*member {
 		hasName[e.Name] = true
 		all = append(all, f.outOfContact(now, e))
 	}
+	all = slices.DeleteFunc(all, func(m *member) bool { return isListed[m.Boot] && f.roster.hasEndedUnnoticed(m) })
 	slices.SortFunc(all, compareMembers)
 	return all
 }
@@ -158,6 +161,12 @@ func (f *fleet) describe(now time.Time) *Description {
 		Name: f.cfg.Name, Ready: f.ready, Joined: f.joined, Open: f.link != nil, Size: f.cfg.Size, Alive: f.roster.alive(),
 		Keys: len(f.keys.GetKeys()), Members: f.memberRows(now), Problems: f.journal.rows(),
 		Differences: f.differences, Obstacles: f.journal.obstacles.current(now), Twins: f.roster.twins(now),
+		Crashes: f.roster.crashes(),
+	}
+	for _, m := range f.roster.others() {
+		if f.roster.hasEndedUnnoticed(m) {
+			d.Alive--
+		}
 	}
 	_, d.Unknown = f.absent()
 	var all []evidence.Record

@@ -54,6 +54,8 @@ type member struct {
 	alike    map[string]string // its SetSettings.Alike, as far as they are known
 	asked    digests           // of the settings that it was asked about last
 	differs  []string          // settings in which it differs
+
+	hasSuccessor bool // a later run of its name has arrived
 }
 
 // How long, and how many, members that are gone are remembered: to join them again, and for people.
@@ -70,6 +72,7 @@ type roster struct {
 	twin   time.Duration // how long two of one name may be alive
 	// vacancies counts the members that have fallen silent, less those that have joined or returned since.
 	vacancies int
+	restarts  []restart // the oldest first
 }
 
 func newRoster(twin time.Duration) *roster {
@@ -84,6 +87,7 @@ func (r *roster) seen(now time.Time, n node, m meta) (_ *member, fresh bool) {
 		old = nil
 	}
 	if old == nil {
+		r.noteRestart(now, m.Member)
 		old = &member{state: Dead, streams: make(chan struct{}, messagesAtOnce)}
 		r.byName[n.name] = old
 	}

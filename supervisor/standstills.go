@@ -41,6 +41,9 @@ func (s *Fencepost) watching() standstill.Options {
 	}
 }
 
+// Delays implements survey.Process.
+func (s *Fencepost) Delays() []standstill.Delay { return s.watch.Delays() }
+
 // watchLoop logs when a loop gives no sign of life, with where it is, and when it does again.
 func (s *Fencepost) watchLoop(l eventloop.Loop, now time.Time, stuck *bool) {
 	age := now.Sub(l.Stats().Heartbeat)

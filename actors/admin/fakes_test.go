@@ -35,6 +35,7 @@ import (
 	"fencepost/internal/eventloop"
 	"fencepost/internal/queries"
 	"fencepost/internal/senterrors"
+	"fencepost/internal/standstill"
 	"fencepost/test/kit/actortest"
 	"fencepost/test/kit/fakecatalog"
 )
@@ -183,6 +184,8 @@ func (p *process) Catalogs() *watch.Registry {
 }
 
 func (p *process) ListenAddresses() []string { return p.Config().Fencepost.ListenAddresses() }
+
+func (p *process) Delays() []standstill.Delay { return nil }
 
 func (p *process) Standstills() (uint64, time.Duration) {
 	return 3, 7500 * time.Millisecond

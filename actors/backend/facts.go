@@ -6,6 +6,7 @@ import (
 
 	"fencepost/actors/backend/prepared"
 	"fencepost/internal/conversation"
+	"fencepost/internal/eventloop"
 )
 
 // ID names the connection in the log and the console.
@@ -89,3 +90,6 @@ func (b *Backend) Queued() int {
 	}
 	return b.conn.Queued()
 }
+
+// Silence is how long the server has sent nothing, or 0 if that is unknown.
+func (b *Backend) Silence() time.Duration { return eventloop.Silence(b.conn) }

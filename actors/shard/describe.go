@@ -102,7 +102,8 @@ type HostRow struct {
 	MonitorCode  string
 	MonitorErr   string
 	MonitorCause monitor.Cause
-	Late         bool   // its probe is overdue
+	Late         bool // its probe is overdue
+	Pace         Pace
 	Reads        bool   // serves reads now
 	ReadsWhy     string // why not
 	BannedUntil  time.Time

@@ -32,10 +32,11 @@ type watched struct {
 	standby bool
 	ban     ban
 	// detached: by that answer it has no receiver, and nothing to replay.
-	detached bool
-	asked    time.Time     // that answer …
-	took     time.Duration // … which came so much later
-	rests    bool          // it is asked seldom, or has not answered since it was: see rest
+	detached  bool
+	asked     time.Time     // that answer …
+	took      time.Duration // … which came so much later
+	probePace Pace
+	rests     bool // it is asked seldom, or has not answered since it was: see rest
 	// refusedBesideLiving is set when the monitor's reconnect was refused while other connections to the host lived, until it is answered again.
 	refusedBesideLiving bool
 }

@@ -104,4 +104,7 @@ func (r *rest) next() time.Time {
 }
 
 // timed notes when a probe was asked, and how long its answer took.
-func (w *watched) timed(o role.Observation) { w.asked, w.took = o.Asked, o.Answered.Sub(o.Asked) }
+func (w *watched) timed(o role.Observation) {
+	w.asked, w.took = o.Asked, o.Answered.Sub(o.Asked)
+	w.probePace.note(w.asked, w.took)
+}

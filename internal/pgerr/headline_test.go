@@ -14,6 +14,7 @@ import (
 	"fencepost/internal/config"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/senterrors"
+	"fencepost/internal/standstill"
 )
 
 // quietProcess has nothing to report but the errors that it has sent.
@@ -31,6 +32,7 @@ func (*quietProcess) Lanes() []*actor.PID              { return nil }
 func (*quietProcess) Sessions() []*actor.PID           { return nil }
 func (*quietProcess) Fleet() *actor.PID                { return nil }
 func (*quietProcess) System() *actor.ActorSystem       { return nil }
+func (*quietProcess) Delays() []standstill.Delay       { return nil }
 func (*quietProcess) Draining() bool                   { return false }
 func (*quietProcess) Readiness() readiness.Verdict     { return readiness.Verdict{} }
 

@@ -53,6 +53,7 @@ type Watch struct {
 
 	gaps   atomic.Uint64
 	length atomic.Int64 // of all gaps
+	delays atomic.Pointer[[]Delay]
 }
 
 // Start begins to watch. Stop ends it.
@@ -87,6 +88,7 @@ func (w *Watch) run() {
 		gap := Gap{Asleep: max(nowSlept-w.slept, 0)}
 		gap.Length = now.Sub(last) - w.opt.Interval + gap.Asleep
 		w.slept = nowSlept
+		w.noteDelay(Delay{At: now, Length: gap.Length})
 		if gap.Length > w.opt.Limit {
 			w.gaps.Add(1)
 			w.length.Add(int64(gap.Length))

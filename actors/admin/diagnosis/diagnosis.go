@@ -51,6 +51,7 @@ func checkMember(s *survey.Survey, others []member) findings {
 	found.checkFleet(s.Fleet, s.At)
 	if s.Fleet != nil {
 		found.checkJoining(s.Fleet)
+		found.checkCrashes(s.Fleet, s.At)
 		found.checkSettings(s.Fleet, s.At)
 	}
 	full := crowds(s)
@@ -65,6 +66,9 @@ func checkMember(s *survey.Survey, others []member) findings {
 	}
 	found.noteMembers(s)
 	found.checkErrors(withoutPlannedEnds(s), s.Shards, s.At)
+	found.explainClientLimits(s.ClientLimits)
+	found.checkPaths(s, others)
+	found.checkStalls(s)
 	found.tellWritesIfCutOff(s.Shards)
 	found.compareLogins(s, others)
 	found.shareServerLimits(s.Fleet)

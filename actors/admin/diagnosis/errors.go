@@ -20,7 +20,7 @@ import (
 
 const (
 	// errorLasts is how long after an error its cause is taken to persist.
-	errorLasts = 15 * time.Second
+	errorLasts = survey.ErrorLasts
 	// leastRoutineErrors is how often a routine error must occur to be reported. One mistyped password can cause two.
 	leastRoutineErrors = 3
 	// maxErrorKinds bounds the kinds of failures that are reported, and those of routine errors.
@@ -158,6 +158,7 @@ func (all *findings) addErrors(urgency Urgency, s *errorSeries, now time.Time) {
 	f := all.add(urgency, AboutPools, e.Shard, fmt.Sprintf("%s %s: %s", s.recipients(), verb, strings.TrimSuffix(e.Message, ".")))
 	f.clients = s.current
 	f.isOfErrors = true
+	f.example = e
 	f.Kind = "error " + e.Kind
 	if e.MayQuoteData {
 		f.Kind = "error " + e.Code

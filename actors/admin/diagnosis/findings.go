@@ -8,6 +8,7 @@ import (
 	"fencepost/actors/admin/survey"
 	"fencepost/actors/lane"
 	"fencepost/actors/shard/story"
+	"fencepost/internal/senterrors"
 )
 
 // Finding is one thing that is wrong, and what to do about it. The status page, its plain text and SHOW EXPLANATIONS all begin
@@ -46,6 +47,8 @@ type Finding struct {
 	isSeenByAll bool
 	// isOfErrors is set if it only reports the errors that clients have got.
 	isOfErrors bool
+	// example is one of those errors.
+	example *senterrors.Entry
 	// refusesClients is set if those errors are Fencepost's own refusals of logins.
 	refusesClients bool
 	// login is the one whose failure, with loginError, may be the cause. localCause is set once it is known to work at other members.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -25,6 +26,12 @@ const (
 	maxRounds    = 32
 	maxRowBytes  = 64 << 10
 )
+
+// answerLimit is longer than the statement_timeout of prologue, so the server has sent a result or an error by then.
+const answerLimit = 3 * time.Second
+
+// ErrNoAnswer says that the login has worked, but the answer to a query has not arrived.
+var ErrNoAnswer = errors.New("the server's answer has not arrived")
 
 // prologue has a time limit, because the queries could themselves wait for a lock on a system catalog.
 var prologue = ownsql.Prologue + ownsql.CatalogOnly + "; SET LOCAL statement_timeout = '2s';"
@@ -166,6 +173,8 @@ func findStrongLocks(ctx context.Context, conn *side.Conn, graph *Graph) {
 
 // queryProcesses runs a statement whose rows are processes in JSON.
 func queryProcesses(ctx context.Context, conn *side.Conn, sql string) (found []*Process, _ error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, answerLimit, ErrNoAnswer)
+	defer cancel()
 	err := conn.Query(ctx, prologue+sql, func(columns [][]byte) error {
 		p := &Process{}
 		if len(columns) != 1 || len(found) == maxProcesses || json.Unmarshal(columns[0], p) != nil {
@@ -176,6 +185,9 @@ func queryProcesses(ctx context.Context, conn *side.Conn, sql string) (found []*
 	})
 	if refusal, isRefusal := errors.AsType[*pgconn.PgError](err); isRefusal {
 		return nil, errors.New(refusal.Message) // It becomes part of a sentence for the operator.
+	}
+	if err != nil && ctx.Err() != nil {
+		return nil, context.Cause(ctx)
 	}
 	return found, err
 }

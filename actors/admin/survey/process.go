@@ -13,6 +13,7 @@ import (
 	"fencepost/internal/catalog/watch"
 	"fencepost/internal/config"
 	"fencepost/internal/senterrors"
+	"fencepost/internal/standstill"
 	"fencepost/internal/tlsconf"
 )
 
@@ -39,6 +40,8 @@ type Process interface {
 	Actors() int
 	// Standstills is how often the process did not run for more than a second, and how long in all.
 	Standstills() (n uint64, length time.Duration)
+	// Delays are the last times that it did not run, shorter ones too; not to be changed.
+	Delays() []standstill.Delay
 	// StatementBytes is the memory that the prepared statements of all clients take.
 	StatementBytes() int64
 	// Catalogs are what is known of the code in the databases.

@@ -15,6 +15,7 @@ import (
 	"fencepost/internal/config"
 	"fencepost/internal/guard"
 	"fencepost/internal/senterrors"
+	"fencepost/internal/standstill"
 )
 
 // Survey is the state of this process at one moment. It is plain data without passwords: written as JSON and read back, it gives the
@@ -26,6 +27,8 @@ type Survey struct {
 	Pauses                  []Pause
 	// LoopsError is set if an event loop has not answered. The pools are then incomplete, and the shards' queues unknown.
 	LoopsError string
+	// Delays are the last times that the process did not run, the oldest first.
+	Delays []standstill.Delay
 
 	// RefusedFiles says why changed files are not in force. NeedRestart has the changed keys that only a new process applies.
 	RefusedFiles []config.Refusal
@@ -49,6 +52,8 @@ type Survey struct {
 	// Waiters are gathered only if a pool's clients have waited for long. The longest wait is first.
 	Waiters []frontend.WaiterRow
 	Errors  senterrors.Recent
+	// ClientLimits are those that refuse clients at present.
+	ClientLimits []ClientLimit
 }
 
 // Console says where the admin console listens. SocketDir and Host may be empty.
@@ -95,6 +100,8 @@ func take(ctx context.Context, ops Process, wantsHolders bool) *Survey {
 	s.NeedRestart = settings.NeedRestart
 	s.StartObstacles = settings.StartObstacles
 	s.Errors = ops.SentErrors()
+	s.addClientLimits(ctx, ops)
+	s.Delays = ops.Delays()
 	return s
 }
 

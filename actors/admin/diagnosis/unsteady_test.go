@@ -1,0 +1,57 @@
+package diagnosis
+
+import (
+	"testing"
+	"time"
+
+	"fencepost/actors/admin/survey"
+	"fencepost/actors/shard"
+	"fencepost/cluster"
+	"fencepost/internal/standstill"
+)
+
+func TestOnlyRepeatedCrashesAndStallsAreFindings(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		secondsAgo      []int
+		crashes, stalls int
+	}{{[]int{1}, 0, 0}, {[]int{200, 1}, 0, 0}, {[]int{12, 1}, 1, 1}, {[]int{50, 40}, 1, 0}, {[]int{600, 300, 1}, 1, 0}} {
+		s := &survey.Survey{At: time.Now(), Fleet: &cluster.Description{}}
+		for _, ago := range c.secondsAgo {
+			at := s.At.Add(-time.Duration(ago) * time.Second)
+			s.Fleet.Crashes = append(s.Fleet.Crashes, cluster.Crash{Member: "m", Restarted: at})
+			s.Delays = append(s.Delays, standstill.Delay{At: at, Length: 4 * time.Second})
+		}
+		var crashes, stalls findings
+		crashes.checkCrashes(s.Fleet, s.At)
+		stalls.checkStalls(s)
+		if len(crashes) != c.crashes || len(stalls) != c.stalls {
+			t.Errorf("%+v: got %d and %d", c, len(crashes), len(stalls))
+		}
+	}
+}
+
+func TestSlowPathIsBlamedUnlessAllMembersHaveIt(t *testing.T) {
+	t.Parallel()
+	h := &shard.HostRow{Pace: shard.Pace{SlowProbes: 9, SlowSince: time.Now()}}
+	h.Elected = true
+	h.Last.Asked = time.Now().Add(time.Minute)
+	var alone, shared findings
+	alone.checkSlowPath("main", h, &survey.Survey{}, []member{{}})
+	has(t, alone[0].Steps[0], "network between this machine")
+	shared.checkSlowPath("main", h, &survey.Survey{}, []member{{found: alone}})
+	has(t, shared[0].Steps[0], "Check the load of")
+}
+
+func TestLongReportIsNoLostAnswer(t *testing.T) {
+	t.Parallel()
+	for want, isServerIdle := range []bool{false, true} {
+		h := survey.Holder{ServerAwaitsUs: isServerIdle}
+		h.Silence = time.Minute
+		var found findings
+		found.checkLostAnswers("main", &shard.HostRow{}, &survey.Survey{Holders: []survey.Holder{h}})
+		if len(found) != want {
+			t.Errorf("server idle: %v; %d findings", isServerIdle, len(found))
+		}
+	}
+}
