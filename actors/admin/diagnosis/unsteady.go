@@ -21,7 +21,7 @@ const (
 	crashesKind  = "crashes of "
 
 	// The stalls of the last minute, apart from the longest, are a finding from notableStalls on. From severeStalls on they explain others.
-	notableStalls = time.Second
+	notableStalls = 1500 * time.Millisecond
 	severeStalls  = 3 * time.Second
 	// stallLasts is how long after a stall its cause is taken to persist.
 	stallLasts = 20 * time.Second
