@@ -40,6 +40,8 @@ func (f *Finding) explainClientLimit(l *survey.ClientLimit) {
 	case 2*g.LoggingIn > g.Clients:
 		state = "not logged in"
 		step = "Find the source of the unfinished logins with SHOW CLIENTS. A lower client_login_timeout closes them sooner."
+	case g.Clients == l.Clients: // The only application uses its connections, so the limit may well be too low.
+		return
 	default:
 		state = "in use"
 		step = fmt.Sprintf("Check whether %s is meant to have so many connections. If not, shrink its pool or run fewer instances of it.", who)

@@ -76,7 +76,7 @@ func tooManyClients(t *testing.T, g *Group) {
 	g.Set("max_client_conn = 2")
 	const headline = `Clients of database "transaction" (user "` + AnyUser + `") get an error: no more connections allowed (max_client_conn)`
 	keepRefused(t, g, headline)
-	firstFinding(t, g, headline, "53300", "1. Raise max_client_conn")
+	firstFinding(t, g, headline, "53300", "max_client_conn is 2", "1. Raise max_client_conn")
 }
 
 func changedPassword(t *testing.T, g *Group) {
