@@ -107,7 +107,7 @@ func TestMonitoringPage(t *testing.T) {
 	Must(t, b.Promote(ctx))
 	step("live to " + b.Front)
 	Must(t, c.Rebuild(ctx, b.Node))
-	step("live on timeline 2; it is available for reads")
+	step("live on timeline 2 or later; it is available for reads")
 	Must(t, b.Kill())
 	Must(t, c.Promote(ctx))
 	step("live to " + c.Front)
