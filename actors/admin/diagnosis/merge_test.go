@@ -201,3 +201,12 @@ func TestAnUnrelatedDifferenceIsNamedButNotBlamed(t *testing.T) {
 	s.Fleet.Members[1].Summary = string(summary.Encode())
 	has(t, fmt.Sprint(Diagnose(s).Findings[0]), "!pool_mode", "remains on m02")
 }
+
+func TestPartsOfAStoppingMemberMayBeSilent(t *testing.T) {
+	t.Parallel()
+	s := fleetSeenBy(2, 2, nil)
+	s.IsDraining = true
+	s.LoopsError = "no answer"
+	s.Shards = []survey.Shard{{Described: ask.Described{Name: "main"}}}
+	has(t, headlinesOf(s), "notice: A shutdown is under way on m02", "!warning", "!critical")
+}

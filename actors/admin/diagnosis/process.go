@@ -7,8 +7,8 @@ import (
 	"fencepost/actors/admin/survey"
 )
 
-// checkProcess adds what is wrong with this process itself.
-func (all *findings) checkProcess(s *survey.Survey) {
+// checkSilentParts adds the actors that have not answered the survey.
+func (all *findings) checkSilentParts(s *survey.Survey) {
 	if s.LoopsError != "" {
 		f := all.add(ClientsWait, AboutPools, "", "An event loop is stuck or overloaded")
 		f.fact("The pools are incomplete: %s.", s.LoopsError)
@@ -16,6 +16,20 @@ func (all *findings) checkProcess(s *survey.Survey) {
 	}
 	if s.FleetError != "" {
 		all.add(Degraded, AboutFleet, "", "The part of Fencepost that tracks the fleet does not answer").step("Read Fencepost's log.")
+	}
+	for _, sh := range s.Shards {
+		if sh.Row == nil {
+			f := all.add(Outage, AboutShards, sh.Name, "Shard "+sh.Name+" does not answer")
+			f.fact("The part of Fencepost that tracks this shard did not answer in time, so its state is unknown.")
+			f.step("Read Fencepost's log.")
+		}
+	}
+}
+
+// checkProcess adds what is wrong with this process itself.
+func (all *findings) checkProcess(s *survey.Survey) {
+	if !s.IsDraining { // At the end of a shutdown, the actors stop before the status page does.
+		all.checkSilentParts(s)
 	}
 	if s.IsDraining && !hasStandIn(s.Fleet) { // Otherwise it is routine, which noteMembers reports.
 		f := all.add(ClientsWait, AboutHolders, "", "This process is draining")

@@ -38,10 +38,7 @@ type shardDiagnosis struct {
 
 // checkShard adds the findings of a shard. It runs after checkFleet.
 func (all *findings) checkShard(described *survey.Shard, s *survey.Survey) {
-	if described.Row == nil {
-		f := all.add(Outage, AboutShards, described.Name, "Shard "+described.Name+" does not answer")
-		f.fact("The part of Fencepost that tracks this shard did not answer in time, so its state is unknown.")
-		f.step("Read Fencepost's log.")
+	if described.Row == nil { // checkSilentParts reports that.
 		return
 	}
 	d := shardDiagnosis{Row: described.Row, found: all, now: s.At, survey: s}
