@@ -127,6 +127,7 @@ func TestPastHistoriesWithHandovers(t *testing.T) {
 		{seed: 105000101},                       // a twin takes the primary's address for good
 		{seed: 105000413},                       // the primary restarts at a new address, right after a member was killed
 		{seed: 106001558},                       // ACCEPT is for a server that has died, while another is on hold
+		{seed: 108000508},                       // at a start, two promoted servers reject the monitor and admit a pool
 	} {
 		past.resolves = resolvesByDefault(past.seed)
 		past.withHolds = past.resolves

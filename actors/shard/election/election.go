@@ -229,7 +229,8 @@ func (m *Machine) apply(ev Event) {
 		m.on(e.Host, "refused connect", func(h *host) { m.refused(h, e) })
 	case Failed:
 		m.on(e.Host, "failure", func(h *host) {
-			h.answered = h.answered || !m.now.Before(m.retryUntil)
+			mayStillAnswer := m.now.Before(m.retryUntil) || e.IsRejection && m.now.Before(m.waitUntil)
+			h.answered = h.answered || !mayStillAnswer
 			h.unansweredAt = m.at(e.At)
 			h.noteAway(m.at(e.At))
 			h.rec.Fail(m.at(e.At), e.Why)

@@ -46,6 +46,9 @@ type (
 		Host role.Host
 		Why  string
 		At   time.Time
+		// IsRejection says that the server runs, and has refused the monitor's login. The first election goes on waiting for it,
+		// because a pool's login may still show that it was promoted.
+		IsRejection bool
 	}
 	// Heard says that the host sent something on any connection.
 	Heard struct {
