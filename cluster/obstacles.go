@@ -108,6 +108,16 @@ func (o Obstacle) IsAt(addr string) bool {
 	return addr == o.Peer || strings.HasPrefix(addr, o.Peer+":")
 }
 
+// KeptOutBy returns why the process that now runs at a former member's address cannot join, or "".
+func (d *Description) KeptOutBy(m *MemberRow) ObstacleCause {
+	for _, o := range d.Obstacles {
+		if m.State != Alive && o.IsOfMember() && o.IsAt(m.Address) {
+			return o.Cause
+		}
+	}
+	return ""
+}
+
 // current leaves out a bare IP address if the same obstacle is known with its port.
 func (all *obstacles) current(now time.Time) (found []Obstacle) {
 	all.mu.Lock()

@@ -93,3 +93,6 @@ func (b *Backend) Queued() int {
 
 // Silence is how long the server has sent nothing, or 0 if that is unknown.
 func (b *Backend) Silence() time.Duration { return eventloop.Silence(b.conn) }
+
+// IsRetransmitting reports whether packets to or from the server are being lost.
+func (b *Backend) IsRetransmitting() bool { return eventloop.IsRetransmitting(b.conn) }

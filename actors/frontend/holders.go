@@ -43,6 +43,8 @@ type HolderRow struct {
 	InTransaction time.Duration // 0 outside of one
 	// Silence is how long nothing has arrived of the answer to a slow statement. It is 0 while a slow client holds the answer back.
 	Silence time.Duration `json:",omitempty"`
+	// IsRetransmitting is set if TCP has to send a slow statement again.
+	IsRetransmitting bool `json:",omitempty"`
 
 	Host      string
 	ServerPID uint32
@@ -102,6 +104,7 @@ func (s *Sessions) holders() (rows []HolderRow) {
 		awaitsAnswer := r.State == Active && !b.Conversation().Answered()
 		if awaitsAnswer && r.InState >= LongWait {
 			r.Silence = min(b.Silence(), r.InState)
+			r.IsRetransmitting = b.IsRetransmitting()
 		}
 		if !b.Conversation().Idle() {
 			r.InTransaction = min(now.Sub(f.txBegan), r.Held)

@@ -22,3 +22,13 @@ func Silence(c *Conn) time.Duration {
 	}
 	return time.Duration(info.Last_data_recv) * time.Millisecond
 }
+
+// IsRetransmitting reports whether TCP has timed out on data that the peer's kernel has still not acknowledged.
+// A peer that is merely busy does not cause that.
+func IsRetransmitting(c *Conn) bool {
+	if c == nil || c.stream != nil {
+		return false
+	}
+	info, err := unix.GetsockoptTCPInfo(int(c.fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+	return err == nil && info.Retransmits > 0
+}

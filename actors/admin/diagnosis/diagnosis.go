@@ -87,6 +87,15 @@ func (d *Diagnosis) Headline() string {
 	return d.Findings[0].Headline
 }
 
+// BlindSpot says what a fleet without problems may still suffer from. Otherwise it is "".
+func (d *Diagnosis) BlindSpot() string {
+	if d.Member == "" || slices.ContainsFunc(d.Findings, (*Finding).IsProblem) {
+		return ""
+	}
+	return "Fencepost cannot see connections that a load balancer or firewall keeps from reaching a member, so if clients cannot connect, " +
+		"run pg_isready from their machine against the load balancer and against each member's client port."
+}
+
 // FindingsOf returns the findings of a shard, together with those that belong to none of this process's shards.
 func (d *Diagnosis) FindingsOf(shard string) []*Finding {
 	return slices.DeleteFunc(slices.Clone(d.Findings), func(f *Finding) bool {

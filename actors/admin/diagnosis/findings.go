@@ -59,6 +59,8 @@ type Finding struct {
 	suspects []suspect
 	// limit is the limit on connections that keeps the clients from a server, if there is one.
 	limit string
+	// limitsProbe is set if that limit keeps out the monitor.
+	limitsProbe bool
 	// slowPool is the pool whose statements wait on the server or fill it, so that clients cancel them.
 	slowPool lane.PoolKey
 	// queueHead is the server process at the head of a lock queue. soleWaiter is the one that waits for a lock, if there is only one.

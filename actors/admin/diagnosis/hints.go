@@ -29,6 +29,9 @@ func monitorHint(h *shard.HostRow) string {
 	if remedy := remedies[h.MonitorCause]; remedy != "" {
 		return fmt.Sprintf(remedy, h.Host)
 	}
+	if limit := limitOfProbe(h); limit != "" {
+		return fmt.Sprintf("%s refuses the login for monitoring (%s). %s", h.Host, h.MonitorCode, findWhoUsesUp(limit))
+	}
 	refusal := fmt.Sprintf("%s refuses the login for monitoring (%s)", h.Host, cmp.Or(h.MonitorErr, h.MonitorCode))
 	isFaultOfServer := pgerr.IsAboutHBA(h.MonitorCode, h.MonitorErr) || h.MonitorCode == pgerr.TooManyConnections
 	switch {

@@ -77,6 +77,10 @@ func groupAlike(members []member) (groups [][]sighting) {
 // words are used, since they are newer and have the statements.
 func mergeAlike(alike []sighting, alive int) *Finding {
 	chosen := slices.MinFunc(alike, func(a, b sighting) int { return cmp.Compare(a.Urgency, b.Urgency) })
+	if chosen.isAboutOutsider() {
+		chosen.consoles = []string{consoleOfOutsider}
+		return chosen.Finding
+	}
 	if chosen.isSeenByAll || chosen.isAboutCrashes() {
 		return chosen.Finding
 	}

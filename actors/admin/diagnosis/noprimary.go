@@ -23,11 +23,18 @@ func (d shardDiagnosis) noPrimary() {
 	if hasHint && !d.isCutOff && d.detour() == nil {
 		f.step("%s", d.hint())
 	}
-	hasCause := d.blameProbe(f, ", and ")
+	conjunction := ", and "
+	if d.isPrimaryFull() {
+		f.Headline = "Shard " + d.Name + " cannot use its primary"
+		conjunction = ", because "
+	}
+	hasCause := d.blameProbe(f, conjunction)
 	d.quoteProbes(f)
 	switch running := d.runningCandidate(); {
 	case d.isCutOff, d.detour() != nil:
 		f.step("Promote nothing until you have checked from another machine: the primary may be working for the other members.")
+	case running != nil && running.Host == d.theirPrimary:
+		f.step("Promote nothing: %s is the primary, and has just answered %s.", running.Host, listNames(d.reachedBy))
 	case running != nil:
 		f.step("Promote nothing until you have checked %s and read its log. It is running, and may be the primary.", running.Host)
 	case len(d.reachedBy) > 0:

@@ -23,16 +23,19 @@ const (
 // checkPaths runs after the checks of pools and errors.
 func (all *findings) checkPaths(s *survey.Survey, others []member) {
 	for _, sh := range s.Shards {
-		if sh.Row == nil || !serves(sh.Row) {
+		if sh.Row == nil {
 			continue
 		}
 		for i := range sh.Row.Hosts {
 			h := &sh.Row.Hosts[i]
-			if IsSilent(h) {
-				continue
+			before := len(*all)
+			if serves(sh.Row) && !IsSilent(h) {
+				all.checkSlowPath(sh.Name, h, s, others)
+				all.checkLostAnswers(sh.Name, h, s)
 			}
-			all.checkSlowPath(sh.Name, h, s, others)
-			all.checkLostAnswers(sh.Name, h, s)
+			if len(*all) == before {
+				all.checkPacketLoss(sh.Name, h, s)
+			}
 		}
 	}
 }
@@ -60,7 +63,7 @@ func (all *findings) checkLostAnswers(shardName string, host *shard.HostRow, s *
 	} else {
 		f.fact("A new connection could log in, but the larger answer to its query of pg_stat_activity did not arrive either.")
 	}
-	f.step("Check the network between this machine and %s. If only large results or statements hang, look for an MTU mismatch. "+
+	f.step("Check the network between this machine and %s for packet loss. If only large results or statements hang, look for an MTU mismatch. "+
 		"If connections hang after being idle, look for a firewall or NAT that drops them silently.", host.Host)
 	f.adviseToMoveClients(s)
 	f.step("If a firewall drops idle connections, set tcp_keepidle below its timeout. A bigger pool or a failover does not help.")

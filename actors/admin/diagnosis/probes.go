@@ -6,6 +6,7 @@ import (
 
 	"fencepost/actors/monitor"
 	"fencepost/actors/shard"
+	"fencepost/internal/pgerr"
 )
 
 // This file quotes why a monitor cannot query its host, and says what to do about that error.
@@ -37,6 +38,8 @@ func probeTrouble(h *shard.HostRow) (trouble, step string) {
 		trouble, step = "TLS with %s fails", monitorHint(h)
 	case h.MonitorCause == monitor.NoAddress:
 		trouble, step = "%s has no address", monitorHint(h)
+	case limitOfProbe(h) == pgerr.LimitOfServer:
+		return fmt.Sprintf("the server %s is full: max_connections is used up", h.Host), monitorHint(h)
 	case h.Monitor == monitor.Rejected:
 		trouble, step = "%s refuses Fencepost's login", monitorHint(h)
 	case h.Monitor == monitor.Starting:
@@ -59,6 +62,7 @@ func (d shardDiagnosis) blameProbe(f *Finding, conjunction string) bool {
 	for _, h := range d.candidates() {
 		if trouble, step := probeTrouble(h); trouble != "" {
 			f.Headline += conjunction + trouble
+			f.noteLimitOfProbe(h)
 			f.step("%s", step)
 			return true
 		}

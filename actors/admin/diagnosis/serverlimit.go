@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"fencepost/actors/shard"
 	"fencepost/cluster"
 	"fencepost/internal/pgerr"
 )
@@ -36,12 +37,31 @@ func (all *findings) shareServerLimits(fleet *cluster.Description) {
 		if remedy == "" {
 			continue
 		}
-		f.leadWithFact(fmt.Sprintf("All members share %s, and idle connections count too. Member %s has the most server connections: "+
-			"%d of the fleet's %d, for all users and servers together.", f.limit, busiest.Member, busiest.Servers, total))
-		f.Steps = []string{
-			fmt.Sprintf("See who uses up %s: run SHOW POOLS on the console of member %s, and look in pg_stat_activity for other programs. "+
-				"If the pools use it up, %s, and run RELOAD FLEET.", f.limit, busiest.Member, remedy),
-			"Or raise " + f.limit + ", if the server can take more connections.",
+		f.leadWithFact(fmt.Sprintf("All members share %s with direct sessions, and idle connections count too. "+
+			"The fleet's own pools have %d, for all users and servers together. Member %s has the most: %d.", f.limit, total, busiest.Member, busiest.Servers))
+		if !f.limitsProbe { // That finding has this step already, and says whether to promote.
+			f.Steps = []string{findWhoUsesUp(f.limit)}
 		}
+		f.step("If the pools use it up, see SHOW POOLS on the console of member %s. Then %s, and run RELOAD FLEET.", busiest.Member, remedy)
+		f.step("Do not restart the members that work, and do not run RECONNECT: they may not get their connections back.")
 	}
+}
+
+func findWhoUsesUp(limit string) string {
+	return "See who uses up " + limit + ". Run this directly on the server, as a superuser: " +
+		"SELECT application_name, usename, client_addr, count(*) FROM pg_stat_activity GROUP BY 1, 2, 3 ORDER BY 4 DESC; " +
+		"Have the program with too many connections close some, or raise the limit if the server can take more."
+}
+
+// limitOfProbe is the limit at which a host refuses its monitor, or "".
+func limitOfProbe(h *shard.HostRow) string { return pgerr.LimitReached(h.MonitorCode, h.MonitorErr) }
+
+func (f *Finding) noteLimitOfProbe(h *shard.HostRow) {
+	f.limit = limitOfProbe(h)
+	f.limitsProbe = f.limit != ""
+}
+
+// isPrimaryFull reports whether the primary that other members use has no connection left for this one.
+func (d shardDiagnosis) isPrimaryFull() bool {
+	return slices.ContainsFunc(d.candidates(), func(h *shard.HostRow) bool { return h.Host == d.theirPrimary && limitOfProbe(h) != "" })
 }

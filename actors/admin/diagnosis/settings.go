@@ -93,11 +93,16 @@ func (all *findings) checkJoining(d *cluster.Description) {
 		f.fact("The network works: messages with this fleet's name arrive, but they have another key, or only one side has a key.")
 		f.step("Compare secret_key on both sides, for example by sha256sum of the key files. Copy the key that most members have to the others, " +
 			"and run RELOAD there. They then join by themselves.")
+		f.blameFewer(d, at, "secret_key", "run RELOAD")
 		all.explainMissing(f)
 	}
 	if at := peers[cluster.OtherName]; at != nil {
 		f := all.addObstacle("fleet name", fmt.Sprintf("The fleet's name is %q, but %.63q at %s, so they cannot join", d.Name, otherName, listNames(at)))
 		f.step("If both belong to one fleet, give them the same name in [fleet], and restart the one that you have changed. Otherwise correct its join.")
+		if f.blameFewer(d, at, "fleet name", "restart Fencepost") {
+			f.fact("The name in [fleet] is %q on %s, but %.63q at %s.", d.Name, ownName(d), otherName, listNames(at))
+			f.step("If it belongs to another fleet, correct join instead.")
+		}
 		all.explainMissing(f)
 	}
 	for _, twins := range d.Twins {
@@ -121,6 +126,33 @@ func (all *findings) checkJoining(d *cluster.Description) {
 		missing.Steps = slices.Insert(missing.Steps, 0, "Correct join in [fleet] and run RELOAD, or check DNS on this machine.")
 	}
 }
+
+const (
+	outsiderKind      = "outsider with another "
+	consoleOfOutsider = "To open the admin console of a process that cannot join, connect with psql to the database fencepost on its own machine, " +
+		"not through a load balancer."
+)
+
+// blameFewer points the headline and the step at the smaller side, which is the one to repair. It reports whether it knows that side.
+func (f *Finding) blameFewer(d *cluster.Description, peers []string, setting, apply string) bool {
+	them := listNames(peers)
+	switch {
+	case d.Alive > max(len(peers), d.Size-d.Alive): // Several processes can be behind one IP address.
+		f.Kind = outsiderKind + setting
+		f.Headline = fmt.Sprintf("The %s is wrong on %s, which cannot join the fleet", setting, them)
+		f.fact("Fencepost is running there and may be serving clients, so do not DISMISS it.")
+		f.Steps = []string{fmt.Sprintf("On %s, set the %s that the other %d members have, and %s there. Change nothing on the others.", them, setting, d.Alive, apply)}
+	case d.Alive < len(peers):
+		f.Headline = fmt.Sprintf("The %s is wrong on this member, which cannot join the fleet", setting)
+		f.Steps = []string{fmt.Sprintf("On this member, set the %s that %s have, and %s. Change nothing on those.", setting, them, apply)}
+	default:
+		return false
+	}
+	return true
+}
+
+// isAboutOutsider reports whether the members that have the finding only witness that another process cannot join.
+func (f *Finding) isAboutOutsider() bool { return strings.HasPrefix(f.Kind, outsiderKind) }
 
 // namePeer adds the name of a member that was at that address.
 func namePeer(d *cluster.Description, o cluster.Obstacle) string {

@@ -234,7 +234,7 @@ func (d shardDiagnosis) doubt() {
 	if len(d.Hosts) > 1 {
 		f.step("Do not promote a standby while the primary may still be running.")
 	}
-	if d.State != health.Healthy && d.SignOfLife == "" {
+	if d.State != health.Healthy && d.SignOfLife == "" && !mayWorkForOthers {
 		d.nameBestStandby(f)
 	}
 }
@@ -252,6 +252,7 @@ func (d shardDiagnosis) remainingHints() {
 		for i := range d.Hosts {
 			if trouble, step := probeTrouble(&d.Hosts[i]); step == hint {
 				f.Headline += ", because " + trouble
+				f.noteLimitOfProbe(&d.Hosts[i])
 				blameHost(findings{f}, d.Name, &d.Hosts[i])
 			}
 		}

@@ -8,6 +8,7 @@ import (
 
 	"fencepost/actors/admin/prose"
 	"fencepost/actors/admin/survey"
+	"fencepost/actors/lane"
 	"fencepost/cluster"
 	"fencepost/internal/safetext"
 )
@@ -87,13 +88,19 @@ func (f *Finding) adviseToMoveClients(s *survey.Survey) {
 	}
 }
 
+const causeComesFirst = "This may only follow from the trouble with this member's network or machine. Take the next steps only if it outlasts that."
+
 // putBeforeSymptoms ranks a cause before the queues and errors of its shard, or of the whole process, by counting their clients as its own.
 func (all *findings) putBeforeSymptoms(cause *Finding) {
 	cause.Urgency = ClientsWait
 	for _, f := range *all {
 		isInScope := cause.Shard == "" || cause.Shard == f.Shard
-		if f != cause && isInScope {
-			cause.clients += f.clients + 1
+		if f == cause || !isInScope {
+			continue
+		}
+		cause.clients += f.clients + 1
+		if f.queue != (lane.PoolKey{}) && !slices.Contains(f.Steps, causeComesFirst) {
+			f.Steps = slices.Insert(f.Steps, 0, causeComesFirst)
 		}
 	}
 }

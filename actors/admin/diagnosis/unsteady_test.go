@@ -55,3 +55,31 @@ func TestLongReportIsNoLostAnswer(t *testing.T) {
 		}
 	}
 }
+
+func TestRetransmissionsCountOnlyWhileTheServerAnswers(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		isRetransmitting bool
+		lastAnswer       time.Duration
+		symptom          Urgency
+		want             int
+	}{
+		"packet loss": {true, time.Second, ClientsWait, 1},
+		"busy server": {false, time.Second, ClientsWait, 0},
+		"dead server": {true, 4 * time.Second, ClientsWait, 0},
+		"no queue":    {true, time.Second, Planned, 1},
+	} {
+		var holder survey.Holder
+		holder.InState = 3 * time.Second
+		holder.IsRetransmitting = c.isRetransmitting
+		var host shard.HostRow
+		host.Elected = true
+		host.Late = true
+		host.Age = c.lastAnswer
+		found := findings{{Shard: "main", Urgency: c.symptom}}
+		found.checkPacketLoss("main", &host, &survey.Survey{Holders: []survey.Holder{holder, holder}})
+		if got := len(found) - 1; got != c.want {
+			t.Errorf("%s: %d new findings", name, got)
+		}
+	}
+}

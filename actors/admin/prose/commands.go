@@ -17,6 +17,7 @@ var command = regexp.MustCompile(strings.Join([]string{
 	`SELECT pg_\w+\(\d*\);?`,
 	`ALTER SYSTEM RESET \w+;`,
 	`SELECT \* FROM pg_stat_activity WHERE pid = \d+`,
+	`SELECT application_name, [^;]+;`,
 	`pg_waldump( -\w \S+)+`,
 	`psql( -\w \S+)+ fencepost`,
 	`fencepost (explain|top)`,

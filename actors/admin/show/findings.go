@@ -20,8 +20,11 @@ func (x *Request) diagnose() *diagnosis.Diagnosis {
 // Explanations has each shard in sentences, beginning with what is wrong.
 func Explanations(d *diagnosis.Diagnosis) *Table {
 	t := &Table{Columns: "sss", Names: []string{"shard", "topic", "text"}}
-	for _, shard := range d.Shards {
+	for i, shard := range d.Shards {
 		topics := findingTopics(d.FindingsOf(shard.Name), d.Consoles)
+		if i == 0 && d.BlindSpot() != "" {
+			topics = append(topics, prose.Topic{Name: "Not checked", Sentences: []string{d.BlindSpot()}})
+		}
 		if d.Member != "" {
 			topics = append(topics, prose.Topic{Name: "This member", Sentences: []string{"You are on member " + d.Member + ". What follows is only its own view."}})
 		}

@@ -43,7 +43,7 @@ func fleetTable(d *cluster.Description, dividesDBLimit bool, now time.Time) *Tab
 		if !m.LastHeard.IsZero() {
 			heard = max(now.Sub(m.LastHeard), 0).Milliseconds()
 		}
-		problems := memberProblems(m)
+		problems := memberProblems(d, m)
 		if m.Self {
 			problems = append(problems, fleetProblems(d, dividesDBLimit)...)
 		}
@@ -80,8 +80,10 @@ func shareAt(m *cluster.MemberRow, server string) (demand, share any) {
 	return null{}, null{}
 }
 
-func memberProblems(m *cluster.MemberRow) []string {
-	switch {
+func memberProblems(d *cluster.Description, m *cluster.MemberRow) []string {
+	switch cause := d.KeptOutBy(m); {
+	case cause != "":
+		return []string{fmt.Sprintf("a process at its address cannot join, and may be writing: its %s in [fleet] differs", cause)}
 	case m.State == cluster.Dead:
 		return []string{"it is missing, and may still be writing: DISMISS it if it is stopped"}
 	case m.Self || len(m.Differs) == 0:

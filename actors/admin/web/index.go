@@ -66,6 +66,9 @@ func PlainText(d *diagnosis.Diagnosis, version string) string {
 	for _, shard := range d.Shards {
 		lines = append(lines, "  "+shard.Name+": "+shardInBrief(shard.Described))
 	}
+	if d.BlindSpot() != "" {
+		lines = append(lines, "", d.BlindSpot())
+	}
 	return strings.Join(lines, "\n") + "\n"
 }
 

@@ -56,6 +56,9 @@ func pageShows(t *testing.T, want *incident.Incident, d *diagnosis.Diagnosis) {
 	text := strings.NewReplacer("<code>", "", "</code>", "").Replace(string(body))
 	same(t, "the page's headline", html.UnescapeString(find(text, `<h1[^>]*>(.*?)<`)), want.Headline)
 	same(t, "the page's first step", html.UnescapeString(find(text, `<li>(.*?)<`)), want.FirstStep)
+	for _, words := range want.PageSays {
+		same(t, "how often the page says "+words, strconv.Itoa(strings.Count(text, words)), "1")
+	}
 	severityOfClass := map[string]string{"writes": "ok", "doubted": "warning", "away": "critical"}
 	same(t, "the page's colour", severityOfClass[find(text, `"card finding (\w+)`)], want.Severity)
 }

@@ -20,6 +20,8 @@ type Incident struct {
 	Severity, Headline, FirstStep string
 	// Says are words that must be in the explanation.
 	Says []string `json:",omitempty"`
+	// PageSays are words that must be in the HTML of the status page exactly once.
+	PageSays []string `json:",omitempty"`
 	// Never are words that must be nowhere in the explanation.
 	Never  []string       `json:",omitempty"`
 	Survey *survey.Survey `json:",omitempty"`

@@ -20,6 +20,9 @@ func (s *Status) Fill(taken *survey.Survey, d *diagnosis.Diagnosis) {
 	s.Findings = d.Findings[:min(len(d.Findings), maxFindings)]
 	s.MoreFindings = len(d.Findings) - len(s.Findings)
 	s.Fleet = show.FleetOf(taken)
+	s.CannotJoin = keptOut(taken)
+	s.Member = d.Member
+	s.BlindSpot = d.BlindSpot()
 	for _, shard := range d.Shards {
 		summary, replication := show.ShardOf(taken, shard.Shard)
 		s.Shards = append(s.Shards, Shard{Row: summary, Hosts: shard.Hosts, Replication: replication, Explanation: shard.Explanation})
@@ -31,4 +34,16 @@ func (s *Status) Fill(taken *survey.Survey, d *diagnosis.Diagnosis) {
 		}
 	}
 	slices.SortFunc(s.Stories, func(a, b story.Story) int { return b.Lost.Compare(a.Lost) })
+}
+
+func keptOut(taken *survey.Survey) map[string]bool {
+	if taken.Fleet == nil {
+		return nil
+	}
+	isKeptOut := map[string]bool{}
+	for i := range taken.Fleet.Members {
+		m := &taken.Fleet.Members[i]
+		isKeptOut[m.Member] = taken.Fleet.KeptOutBy(m) != ""
+	}
+	return isKeptOut
 }

@@ -37,22 +37,24 @@ var templates = sync.OnceValue(func() *template.Template {
 
 // Status is everything that a page shows.
 type Status struct {
-	Name, Version string
-	Root          string // the way from this page to the first one, so that a proxy may add a prefix
-	At            time.Time
-	Headline      string
-	Findings      []*diagnosis.Finding // the most urgent first
-	MoreFindings  int                  // that are left out
-	Consoles      []string             // how to reach the admin console
-	Problems      []string             // why a list is incomplete
-	Shards        []Shard
-	Stories       []story.Story // newest first
-	Fleet         []show.Row    // SHOW FLEET
-	Charts        []Chart
-	Pools         []Pool
-	AllPools      int        // Pools may have fewer
-	Reads         []show.Row // SHOW READS
-	AllReads      int        // Reads may have fewer
+	Name, Version     string
+	Root              string // the way from this page to the first one, so that a proxy may add a prefix
+	At                time.Time
+	Headline          string
+	Findings          []*diagnosis.Finding // the most urgent first
+	MoreFindings      int                  // that are left out
+	Consoles          []string             // how to reach the admin console
+	Member, BlindSpot string               // as in the diagnosis
+	Problems          []string             // why a list is incomplete
+	Shards            []Shard
+	Stories           []story.Story   // newest first
+	Fleet             []show.Row      // SHOW FLEET
+	CannotJoin        map[string]bool // by member; their rows are those of an earlier run
+	Charts            []Chart
+	Pools             []Pool
+	AllPools          int        // Pools may have fewer
+	Reads             []show.Row // SHOW READS
+	AllReads          int        // Reads may have fewer
 
 	Texts, InFleet, Tracks bool         // statements may be shown; there is a fleet; track_queries
 	Scope                  survey.Scope // of what follows
