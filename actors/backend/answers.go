@@ -134,11 +134,17 @@ func (b *Backend) mayHaveRunDDL(seen *Seen) bool {
 	return b.holding.client != nil && b.holding.client.MayChangeCatalog()
 }
 
+// Origin describes this connection as the source of an error with the given SQLSTATE, which may be empty.
+func (b *Backend) Origin(code string) pgerr.Origin {
+	return pgerr.Origin{Host: b.Host(), Application: b.deps.Names.Value(b.told.Params, "application_name"), ServerCode: code}
+}
+
 // noteError takes an error that answers a message of this owner.
 func (b *Backend) noteError(a *conversation.Answer, owner conversation.Owner, seen *Seen) (isForHolder bool, err error) {
 	body, fields := a.Body(), a.ErrorFields()
 	b.conversation.PreviewError(fields)
 	if e := pgerr.Ailment(fields.Code, fields.Message); e != nil && b.holding.client != nil {
+		e.Origin = b.Origin(e.Code)
 		b.holding.client.NoteError(e)
 	}
 	switch {

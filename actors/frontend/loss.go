@@ -146,6 +146,7 @@ func (f *Frontend) decideAboutLoss(why string) {
 
 	f.loss = nil // this may be the loss of a request that was resent
 	lost := &loss{Client: &f.Client, why: why, request: unanswered, outcome: decision.Outcome}
+	lost.origin = l.Backend.Origin(l.Backend.LastCode())
 	lost.isRecoveryConflict = l.endedForReplay()
 	if f.mustCheckNames(lost, facts, decision) {
 		f.checkNames(lost, decision)

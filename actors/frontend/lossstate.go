@@ -26,7 +26,9 @@ type loss struct {
 	outcome replay.Outcome
 	// isRecoveryConflict says that a standby has ended the connection because the read was in the way of its recovery.
 	isRecoveryConflict bool
-	isRecorded         bool
+	// origin is the lost connection, for the status page.
+	origin     pgerr.Origin
+	isRecorded bool
 
 	// commit is there if the request was to commit a transaction whose outcome can be resolved. obstacle is why that is not known yet.
 	commit   *receipts.LostCommit
@@ -108,6 +110,7 @@ func (l *loss) failed(reason replay.Reason, detail string) *pgerr.Error {
 	if l.postponed != nil && l.postponed.Action == replay.End {
 		e = e.Fatal()
 	}
+	e.Origin = l.origin
 	l.record(reason, detail, e)
 	return e
 }

@@ -47,6 +47,7 @@ func (f *Frontend) resolveLoss(why string) bool {
 		f.loss.survived()
 	}
 	lost := &loss{Client: &f.Client, why: why, request: unanswered, commit: commit}
+	lost.origin = f.lease.Backend.Origin(f.lease.Backend.LastCode())
 	if commit.SeemsRolledBack() {
 		commit.Result = outcome.NotCommitted
 	}

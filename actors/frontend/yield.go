@@ -39,7 +39,9 @@ func (f *Frontend) yieldToReplay() bool {
 	case f.canRepeatTransaction():
 		return false
 	default:
-		f.failStandbyRead(pgerr.ConflictWithRecovery())
+		e := pgerr.ConflictWithRecovery()
+		e.Origin = b.Origin(b.LastCode())
+		f.failStandbyRead(e)
 	}
 	return true
 }

@@ -55,6 +55,8 @@ type Error struct {
 	Hint string
 	// Routine is the function of PostgreSQL that reports the same error, where drivers recognise it by that, or RoutineFailover; may be empty.
 	Routine string
+	// Origin is for the status page, and is never sent; may be empty.
+	Origin Origin
 
 	// cause is for logs and errors.Is; it is never sent.
 	cause error

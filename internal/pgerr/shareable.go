@@ -1,9 +1,6 @@
 package pgerr
 
-import (
-	"cmp"
-	"slices"
-)
+import "slices"
 
 // MayQuoteData reports whether the message or the hint can contain a client's statement or its values. A server's own words can, unless
 // they refuse a connection: a trigger may raise any text, and an error about damaged data may quote it.
@@ -12,19 +9,9 @@ func (e *Error) MayQuoteData() bool {
 	return e.quotesServer || e.isFromServer && !refusesConnection
 }
 
-// conditions name the errors that an operator would otherwise have to look up.
-var conditions = map[string]string{
-	"53100": "its disk is full", "53200": "it is out of memory", "58030": "an I/O error", "XX001": "damaged data", "XX002": "a damaged index",
-	"42501": "permission denied",
-}
-
 // WithoutData returns a message and advice that stand in for those of an error that MayQuoteData.
 func WithoutData(code string) (message, advice string) {
-	message = "the server reports SQLSTATE " + code
-	if condition := conditions[code]; condition != "" {
-		message += " (" + condition + ")"
-	}
-	return message, cmp.Or(serverAilments[code], "Run fencepost explain on this member, which has the server's own words.")
+	return "the server reports SQLSTATE " + code, "Run fencepost explain on this member, which has the server's own words."
 }
 
 // MayBeFailedLogin reports whether a client can get this code because its pool cannot log in to the server.

@@ -32,6 +32,7 @@ type Recipient struct {
 // Entry is one error. Its texts are short, and safe to print on one line.
 type Entry struct {
 	Recipient
+	pgerr.Origin
 	At time.Time
 	// Code is the SQLSTATE that the client got.
 	Code string
@@ -44,6 +45,8 @@ type Entry struct {
 	FullText string
 	// Advice says what to do. It may be empty.
 	Advice string
+	// Condition and Remedy are those of pgerr.Condition, if there is a ServerCode.
+	Condition, Remedy string
 	// MayQuoteData says that Kind, Message and Advice must not be sent to other members.
 	MayQuoteData bool
 }
@@ -76,6 +79,7 @@ func (l *Log) Add(to Recipient, e *pgerr.Error) {
 	isFailure := e.IsFailure(to.Shard != "")
 	entry := newEntry(to, e, isFailure)
 	entry.MayQuoteData = e.Native().MayQuoteData()
+	entry.setOrigin(e.Native().Origin, e.Native().Message)
 	l.count(to, entry.Kind)
 	l.add(entry, isFailure)
 }
@@ -95,16 +99,36 @@ func (l *Log) count(to Recipient, kind string) {
 
 // AddBroken notes a server's error for a statement that keeps failing. It is a routine error, because it may be the application's fault.
 // The server's words can quote the statement's values, so they are only in FullText, and lack what they have in quotes.
-func (l *Log) AddBroken(to Recipient, shape, code, message string) {
+func (l *Log) AddBroken(to Recipient, from pgerr.Origin, shape, message string) {
 	if l == nil {
 		return
 	}
-	e := pgerr.FromServer(pgerr.SeverityError, code, "a statement keeps failing", "",
-		"The error comes from PostgreSQL, whose log has all of it. SHOW QUERIES counts the errors of each statement.")
-	entry := newEntry(to, e, false)
-	entry.Kind = code // CountFailed has counted it.
-	entry.FullText = short(withoutValues(message, to)) + " (in: " + short(shape) + ")"
+	entry := newCountedEntry(to, from, "a statement keeps failing", message)
+	entry.Advice = "For the statement and the server's own words, run fencepost explain on this member. SHOW QUERIES counts the errors of each statement."
+	entry.FullText += " (in: " + short(shape) + ")"
 	l.add(entry, false)
+}
+
+// AddEnded is like AddBroken, for a server's FATAL error that is passed on to the client.
+func (l *Log) AddEnded(to Recipient, from pgerr.Origin, message string) {
+	if l != nil {
+		l.add(newCountedEntry(to, from, "the server ends their sessions", message), false)
+	}
+}
+
+// newCountedEntry is for an error that CountFailed has counted.
+func newCountedEntry(to Recipient, from pgerr.Origin, summary, message string) Entry {
+	entry := newEntry(to, pgerr.FromServer(pgerr.SeverityError, from.ServerCode, summary, "", ""), false)
+	entry.Kind = entry.Code
+	entry.FullText = short(withoutValues(message, to))
+	entry.setOrigin(from, message)
+	return entry
+}
+
+func (e *Entry) setOrigin(from pgerr.Origin, message string) {
+	e.Origin = from
+	e.Application = short(from.Application)
+	e.Condition, e.Remedy = pgerr.Condition(from.ServerCode, message)
 }
 
 func (l *Log) add(entry Entry, isFailure bool) {

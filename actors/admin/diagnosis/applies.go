@@ -13,7 +13,7 @@ import (
 
 // server is what a host last said about itself. Nothing is known of a host with the role "any".
 type server struct {
-	isPrimary bool
+	isPrimary, isStandby bool
 	// isAsynchronous is set if no commit there can wait for a standby.
 	isAsynchronous bool
 }
@@ -28,7 +28,7 @@ func findServer(s *survey.Survey, host string) server {
 			continue
 		}
 		mayWait := last.Synchronous || last.SynchronousOnRequest || last.IsPartial || last.NoTimelines
-		return server{isPrimary: last.Verdict.OutOfRecovery(), isAsynchronous: !mayWait}
+		return server{isPrimary: last.Verdict.OutOfRecovery(), isStandby: last.Verdict == role.InRecovery, isAsynchronous: !mayWait}
 	}
 	return server{}
 }

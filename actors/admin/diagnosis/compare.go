@@ -152,11 +152,23 @@ func (f *Finding) blameMember(sh *survey.Shard, fault survey.LoginFault, proof s
 	if !strings.Contains(strings.Join(f.Facts, " "), f.loginError) {
 		f.Facts = slices.Insert(f.Facts, 1, "The error at this member: "+strings.TrimSuffix(prose.Printable(f.loginError), ".")+".")
 	}
-	f.Steps = []string{cause.step, "Promote nothing, and do not restart the server."}
+	f.Steps = []string{strings.ReplaceAll(cause.step, "{user}", f.userOfLogin()), "Promote nothing, and do not restart the server."}
 	if f.Urgency <= ClientsWait {
 		f.step("If the repair takes long, take this member out of the load balancer and stop it, so that its clients move to the others.")
 	}
 	f.localCause = cause.name
+}
+
+// userOfLogin is the user on the server, which can differ from the client's.
+func (f *Finding) userOfLogin() string {
+	user := f.login.User
+	if f.example != nil {
+		user = f.example.ServerUser
+	}
+	if user == "" {
+		return "the shard's monitor_user"
+	}
+	return fmt.Sprintf("user %q", user)
 }
 
 // dropRepeats keeps the most urgent of the findings that compareLogins has traced to one cause. They must be sorted.
@@ -169,7 +181,7 @@ func (all *findings) dropRepeats() {
 	})
 }
 
-// localCause is what can be wrong at one member alone.
+// localCause is what can be wrong at one member alone. In step, {user} stands for the user whose login fails.
 type localCause struct{ name, step string }
 
 const outOfFiles = "too many open files"
@@ -193,8 +205,11 @@ var localCauses = map[survey.LoginFault]localCause{
 		"Compare server_tls_ca_file, the other server_tls settings and their files on this member with those on a member that works, and check its clock. " +
 			"Then run RELOAD on this process's admin console."},
 	survey.FaultOfPassword: {"its password",
-		"Compare that user's password in the settings, password file or auth_file of this member with that on a member that works. " +
+		"Compare the password of {user} in the settings, password file, password_command or auth_file of this member with that on a member that works. " +
 			"Then run RELOAD on this process's admin console. Do not change the password on the server."},
+	survey.FaultOfCommand: {"its password_command fails",
+		"Run the password_command of {user} on this machine, as the system user that runs Fencepost, and repair what it reports, such as expired cloud credentials. " +
+			"Fencepost runs it again by itself, and SHOW TOKENS has its state. Do not change the password on the server."},
 	survey.FaultOfName: {"its database or user name",
 		"Compare dbname, user and monitor_user in the settings of this member with those on a member that works. Then run RELOAD on this process's admin console."},
 }

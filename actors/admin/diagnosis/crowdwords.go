@@ -43,6 +43,9 @@ func (c *Crowd) holdersInWords() string {
 	if c.cause == slow && c.culprits[0].Wait == nil {
 		return "statements that are slow or wait for a lock"
 	}
+	if c.cause == pinning && c.pins() != "" {
+		return c.cause.holders + " because of " + c.pins()
+	}
 	return c.cause.holders
 }
 
@@ -107,15 +110,8 @@ func (c *Crowd) steps() []string {
 	case c.cause == slow && c.culprits[0].Wait == nil:
 		oldest := &c.culprits[0]
 		return []string{fmt.Sprintf("Run SELECT pg_blocking_pids(%d) on %s. If that names no blocker, look at the statements' plans.", oldest.ServerPID, oldest.Host)}
-	case c.cause == slow, c.cause == idling, c.cause == lengthy:
-		free := fmt.Sprintf("To free a connection, run KILL_CLIENT %d; on this process's admin console. "+
-			"That disconnects the oldest of these clients, and rolls back what it has not committed.", c.culprits[0].Client)
-		if c.culprits[0].Held < frontend.LongWait { // It will soon end by itself.
-			return []string{c.cause.advice}
-		}
-		return []string{free + killCaveat(&c.culprits[0].HolderRow, c.server), c.cause.advice}
 	}
-	return []string{c.cause.advice}
+	return append(c.relief(), c.cause.advice)
 }
 
 // blamesLimit reports whether connections change hands as they should, but a shared limit allows too few of them.

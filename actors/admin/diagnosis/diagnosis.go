@@ -65,7 +65,7 @@ func checkMember(s *survey.Survey, others []member) findings {
 		found.blameSlowPrimary(shard)
 	}
 	found.noteMembers(s)
-	found.checkErrors(withoutPlannedEnds(s), s.Shards, s.At)
+	found.checkErrors(s)
 	found.explainClientLimits(s.ClientLimits)
 	found.checkPaths(s, others)
 	found.checkStalls(s)
@@ -74,6 +74,7 @@ func checkMember(s *survey.Survey, others []member) findings {
 	found.shareServerLimits(s.Fleet)
 	found.excuseStart(s)
 	found.blameSettings(s.Fleet, others)
+	found.blameRefusedReload(s)
 	found.sort()
 	found.dropRepeats()
 	return found

@@ -42,9 +42,11 @@ type errorSeries struct {
 }
 
 // checkErrors adds a finding for each of the commonest errors. It runs after the checks of shards and pools.
-func (all *findings) checkErrors(recent senterrors.Recent, shards []survey.Shard, now time.Time) {
+func (all *findings) checkErrors(surveyed *survey.Survey) {
+	recent := withoutPlannedEnds(surveyed)
+	now := surveyed.At
 	elected := map[string]time.Time{}
-	for _, s := range shards {
+	for _, s := range surveyed.Shards {
 		if s.Row != nil && s.Row.View.Elected != "" {
 			elected[s.Name] = s.Row.View.Since
 		}
@@ -56,9 +58,9 @@ func (all *findings) checkErrors(recent senterrors.Recent, shards []survey.Shard
 			s.cause.clients += s.current
 			s.cause.fact("%s It says: %s.", s.howOften(now), s.example().Message)
 		case s.current > 0:
-			all.addErrors(ClientsWait, s, now)
+			all.addErrors(ClientsWait, s, surveyed)
 		default:
-			all.addErrors(Past, s, now)
+			all.addErrors(Past, s, surveyed)
 		}
 	}
 	routine := groupErrors(recent.Routine, &recent, all.findEvent, elected, now)
@@ -71,7 +73,7 @@ func (all *findings) checkErrors(recent senterrors.Recent, shards []survey.Shard
 		return s.cause != nil || s.current == 0 || s.total < leastRoutineErrors
 	})
 	for _, s := range routine[:min(len(routine), maxErrorKinds)] {
-		all.addErrors(RepeatedErrors, s, now)
+		all.addErrors(RepeatedErrors, s, surveyed)
 	}
 }
 
@@ -149,7 +151,7 @@ func (s *errorSeries) count(totals []senterrors.Total, findCause func(*senterror
 	s.total = max(s.total, len(s.entries)) // The totals lack a fraction of the oldest second.
 }
 
-func (all *findings) addErrors(urgency Urgency, s *errorSeries, now time.Time) {
+func (all *findings) addErrors(urgency Urgency, s *errorSeries, surveyed *survey.Survey) {
 	e := s.example()
 	verb := "get an error"
 	if urgency == Past {
@@ -159,9 +161,12 @@ func (all *findings) addErrors(urgency Urgency, s *errorSeries, now time.Time) {
 	f.clients = s.current
 	f.isOfErrors = true
 	f.example = e
-	f.Kind = "error " + e.Kind
+	f.Kind = "error " + e.Kind + e.Condition
 	if e.MayQuoteData {
 		f.Kind = "error " + e.Code
+	}
+	if e.Condition != "" {
+		f.Headline += " (" + e.Condition + ")"
 	}
 	if urgency != Past && e.Shard != "" && pgerr.MayBeFailedLogin(e.Code) {
 		f.login = survey.Login{Shard: e.Shard, Database: e.Database, User: e.User}
@@ -172,7 +177,8 @@ func (all *findings) addErrors(urgency Urgency, s *errorSeries, now time.Time) {
 	}
 	f.refusesClients = refusesClient(e)
 	f.suspects = suspectsOfError(e)
-	f.fact("%s", s.howOften(now))
+	f.fact("%s", s.howOften(surveyed.At))
+	f.tellOrigins(s, surveyed)
 	if e.FullText != "" {
 		f.Statements = []string{"The whole error: " + e.FullText}
 	}
@@ -182,6 +188,12 @@ func (all *findings) addErrors(urgency Urgency, s *errorSeries, now time.Time) {
 	case disabledDatabase(e) != "":
 		f.step("Find out who ran DISABLE, because maintenance may be under way. When it is over, run ENABLE %s; on this process's admin console.",
 			shard.InCommand(disabledDatabase(e)))
+	case e.Remedy != "":
+		f.step("%s", e.Remedy)
+		if e.Advice != "" && e.Advice != e.Remedy {
+			f.step("%s", e.Advice)
+		}
+		return // The facts name the clients, and Fencepost does not log a server's errors.
 	case e.Advice != "":
 		f.step("%s", e.Advice)
 	}

@@ -57,6 +57,8 @@ type Finding struct {
 	localCause string
 	// suspects are the settings that can cause this, the likeliest first.
 	suspects []suspect
+	// difference is set if the cause is a setting in which this member differs from others. It has their values.
+	difference string
 	// limit is the limit on connections that keeps the clients from a server, if there is one.
 	limit string
 	// limitsProbe is set if that limit keeps out the monitor.

@@ -52,6 +52,6 @@ func (f *Finding) fitsSetting(d drift.Difference, own string) bool {
 		return false
 	}
 	isSuspect := slices.ContainsFunc(f.suspects, func(s suspect) bool { return s.key == d.Key })
-	statementsFail := f.Urgency == RepeatedErrors && f.Shard != "" // The step of such a finding names no cause.
+	statementsFail := f.Urgency == RepeatedErrors && f.Shard != "" // Many settings can make a statement fail.
 	return isSuspect || statementsFail
 }

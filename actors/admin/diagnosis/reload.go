@@ -12,6 +12,8 @@ import (
 // maxMistakes bounds those that a finding lists.
 const maxMistakes = 5
 
+const refusedReload = "A reload was refused"
+
 const correctAndReload = "Correct the file, and test it with fencepost check. Then run RELOAD; on this process's admin console."
 
 // checkRefusedFiles adds one finding for all files that this process has refused, since a reload and a watch can meet the same mistake.
@@ -30,7 +32,7 @@ func (all *findings) checkRefusedFiles(s *survey.Survey) {
 		}
 	}
 	first := s.RefusedFiles[0]
-	f := all.add(Degraded, AboutPools, "", "A reload was refused")
+	f := all.add(Degraded, AboutPools, "", refusedReload)
 	f.Headline += " (" + mistakes[0] + ")"
 	f.fact("That was %s ago. What the files had before is still in force.", prose.Duration(max(s.At.Sub(first.At), time.Millisecond)))
 	for _, mistake := range mistakes[1:] {
@@ -43,6 +45,36 @@ func (all *findings) checkRefusedFiles(s *survey.Survey) {
 	}
 	if stopsStart {
 		f.step("Until then, do not restart Fencepost: a restart would fail because of the same mistake.")
+	}
+}
+
+// blameRefusedReload puts a refused reload at the head of the findings that its old settings cause. It runs after blameSettings.
+// They keep their kinds, by which the members compare them.
+func (all *findings) blameRefusedReload(s *survey.Survey) {
+	at := slices.IndexFunc(*all, func(f *Finding) bool { return f.Kind == refusedReload })
+	if at < 0 {
+		return
+	}
+	reload := (*all)[at]
+	// A watched file can have users, but has no settings.
+	hasOldSettings := false
+	for _, r := range s.RefusedFiles {
+		hasOldSettings = hasOldSettings || !r.IsWatched
+	}
+	isTold := false
+	for _, f := range *all {
+		switch {
+		case f.difference != "" && (hasOldSettings || f.refusesClients):
+			f.Headline = reload.Headline + ". " + f.Headline
+			f.Facts = slices.Concat(reload.Facts, []string{"The settings differ: " + f.difference + "."}, f.Facts)
+			f.Steps = append(slices.Clone(reload.Steps), "If the settings still differ then, compare the members' files.")
+			isTold = true
+		case f.refusesClients: // Without a member to compare with, it can be a coincidence.
+			f.Steps = slices.Insert(f.Steps, 0, reload.Headline+", so a new user or password is not in force. "+strings.Join(reload.Steps, " "))
+		}
+	}
+	if isTold {
+		*all = slices.Delete(*all, at, at+1)
 	}
 }
 

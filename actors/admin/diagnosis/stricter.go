@@ -96,7 +96,8 @@ func (f *Finding) blameSetting(d drift.Difference) {
 }
 
 func (f *Finding) adviseOnDifference(d drift.Difference) {
-	f.Steps = slices.Insert(f.Steps, 0, "The settings differ: "+tellDifference(d)+
+	f.difference = tellDifference(d)
+	f.Steps = slices.Insert(f.Steps, 0, "The settings differ: "+f.difference+
 		". Unless that is intended, correct the settings of this member, and run RELOAD; on this process's admin console.")
 }
 

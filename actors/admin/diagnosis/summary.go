@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"cmp"
 	"encoding/json"
 	"slices"
 	"strings"
@@ -85,6 +86,9 @@ func entriesWithoutData(entries []senterrors.Entry) []senterrors.Entry {
 	entries = slices.Clone(entries)
 	for i := range entries {
 		if e := &entries[i]; e.MayQuoteData {
+			if e.Condition == "" { // It may be the refusal of a login.
+				e.Condition, e.Remedy = conditionOfRefusal(e.Code, e.Message)
+			}
 			e.Message, e.Advice = pgerr.WithoutData(e.Code)
 		}
 	}
@@ -96,7 +100,13 @@ func refusalWithoutData(e *survey.Refusal) *survey.Refusal {
 		return e
 	}
 	message, advice := pgerr.WithoutData(e.Code)
-	return &survey.Refusal{Code: e.Code, Message: message, Advice: advice}
+	condition, remedy := conditionOfRefusal(e.Code, e.Message)
+	return &survey.Refusal{Code: e.Code, Message: message + " (" + condition + ")", Advice: remedy + " " + advice}
+}
+
+func conditionOfRefusal(code, message string) (name, remedy string) {
+	name, remedy = pgerr.Condition(code, message)
+	return name, cmp.Or(pgerr.LoginAdvice(code, message), remedy)
 }
 
 // bounded makes each text one short line. The receiver does that again, because it draws the texts.

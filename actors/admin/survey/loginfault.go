@@ -27,17 +27,20 @@ const (
 	FaultOfTLS      LoginFault = "TLS"
 	FaultOfHBA      LoginFault = "pg_hba.conf"
 	FaultOfPassword LoginFault = "password"
+	FaultOfCommand  LoginFault = "password_command"
 	FaultOfIdentity LoginFault = "identity" // a method without a password, such as cert
 	FaultOfName     LoginFault = "name"     // of the user or the database
 )
 
 func faultOf(err error) LoginFault {
 	answer, isAnswer := errors.AsType[*pgconn.PgError](err)
-	lacksCredentials := errors.As(err, new(*pgerr.Error)) || errors.As(err, new(*auth.UnavailableError))
+	lacksCredentials := errors.As(err, new(*pgerr.Error))
 	wasCutOff := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, context.DeadlineExceeded)
 	switch cause := monitor.CauseOf(err, time.Now()); {
 	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE):
 		return FaultOfFiles
+	case errors.As(err, new(*auth.UnavailableError)):
+		return FaultOfCommand
 	case auth.IsPasswordRefused(err), lacksCredentials:
 		return FaultOfPassword
 	case isAnswer:

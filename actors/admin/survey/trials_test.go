@@ -11,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"fencepost/internal/auth"
 	"fencepost/internal/pgerr"
 )
 
@@ -36,5 +37,12 @@ func TestOutcomeOfALoginIgnoresNames(t *testing.T) {
 		if got[len(got)-1] != c.want || strings.Contains(fmt.Sprint(got), "private") {
 			t.Errorf("%q, want %q", got, c.want)
 		}
+	}
+}
+
+func TestAFailingCommandIsNotAWrongPassword(t *testing.T) {
+	t.Parallel()
+	if got := faultOf(&auth.UnavailableError{User: "app", Err: context.DeadlineExceeded}); got != FaultOfCommand {
+		t.Errorf("the fault is %q", got)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"fencepost/actors/frontend/shared"
 	"fencepost/internal/conversation"
 	"fencepost/internal/mono"
+	"fencepost/internal/pgerr"
 	"fencepost/internal/queries"
 	"fencepost/internal/wire"
 )
@@ -59,11 +60,20 @@ func (l *Lease) CountAnswer(answers conversation.Answers, seen *backend.Seen) {
 	}
 	for i := range answers {
 		if a := &answers[i]; a.Type == wire.MsgErrorResponse && !a.Continues {
-			l.Deps.Errors.CountFailed(l.Recipient(), string(a.ErrorFields().Code))
+			l.countError(a)
 		}
 	}
 	if broken := l.Usage.TakeBroken(); broken != nil {
-		l.Deps.Errors.AddBroken(l.Recipient(), broken.Shape, broken.Code, broken.Message)
+		l.Deps.Errors.AddBroken(l.Recipient(), l.Backend.Origin(broken.Code), broken.Shape, broken.Message)
+	}
+}
+
+func (l *Lease) countError(a *conversation.Answer) {
+	fields := a.ErrorFields()
+	code := string(fields.Code)
+	l.Deps.Errors.CountFailed(l.Recipient(), code)
+	if string(fields.Severity) == pgerr.SeverityFatal {
+		l.Deps.Errors.AddEnded(l.Recipient(), l.Backend.Origin(code), string(fields.Message))
 	}
 }
 

@@ -74,7 +74,7 @@ func TestOthersExplainABlockedStatement(t *testing.T) {
 	othersLeadWith(t, l, "Fencepost")
 
 	begin(t, l.Members[1], "DO $$BEGIN RAISE 'private card' USING errcode = '53100'; END$$")
-	othersLeadWith(t, l, "On m2: ", "its disk is full", "!private")
+	othersLeadWith(t, l, "On m2: ", "disk is full", "!private")
 }
 
 func TestOthersExplainAFullPool(t *testing.T) {

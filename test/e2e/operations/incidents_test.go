@@ -25,6 +25,8 @@ func TestFirstScreenOfEverydayIncidents(t *testing.T) {
 		{"synchronous standby", synchronousStandbyIsDown},
 		{"full disk", fullDisk},
 		{"broken statement", brokenStatement},
+		{"idle timeout", serverEndsIdleTransactions},
+		{"terminated sessions", administratorEndsSessions},
 		{"impatient clients", impatientClients},
 		{"slow logins", slowLogins},
 		{"pg_hba.conf", promotedServerRefusesFencepost}, // It comes last, because it kills the primary.
@@ -110,7 +112,26 @@ func brokenStatement(t *testing.T, g *Group) {
 		c.Says(t, "E[22P02] Z[I]", Query(fails))
 	}
 	firstFinding(t, g, `Clients of database "transaction" (user "`+AnyUser+`") get an error: a statement keeps failing`,
-		"22P02 39 times", `invalid input syntax for type integer: "..." (in: select ?::int)`)
+		"(an invalid value)", "on the primary "+g.Node.Addr(), "22P02 39 times", `invalid input syntax for type integer: "..." (in: select ?::int)`)
+}
+
+func serverEndsIdleTransactions(t *testing.T, g *Group) {
+	for range 3 {
+		c := MustLogin(t, g.Transaction(), "application_name", "cart")
+		c.Does(t, "BEGIN", "SET LOCAL idle_in_transaction_session_timeout = 100")
+	}
+	firstFinding(t, g, `Clients of database "transaction" (user "`+AnyUser+`") get an error: the server ends their sessions`,
+		"idle_in_transaction_session_timeout", `application name "cart"`, "1. Have the application commit")
+}
+
+func administratorEndsSessions(t *testing.T, g *Group) {
+	for range 3 {
+		c := MustLogin(t, g.Transaction(), "application_name", "cart")
+		c.Does(t, "BEGIN", "SELECT 1")
+		Must(t, c.Send(Query("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE pid = pg_backend_pid()")))
+	}
+	firstFinding(t, g, `Clients of database "transaction" (user "`+AnyUser+`") get an error: `,
+		"ended by an administrator", `application name "cart"`, "pg_terminate_backend()")
 }
 
 // Each client leaves after a wait that is too short to be reported by itself, and nobody waits in between.
