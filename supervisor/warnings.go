@@ -23,10 +23,15 @@ func warnOf(log zerolog.Logger, cfg *config.Config, files *descriptors) {
 	}
 }
 
-// warnOfFallback says why the event loops do without io_uring, if there is a reason.
-func warnOfFallback(log zerolog.Logger, why error) {
-	if why != nil {
-		log.Warn().Err(why).Str("hint", `It needs Linux 5.18, kernel.io_uring_disabled = 0, and a seccomp profile that allows io_uring_setup and io_uring_enter. Or set event_loop = "epoll".`).
+// warnOfFallback says why the event loops are not of the wanted kind, if there is a reason.
+func warnOfFallback(log zerolog.Logger, wanted config.EventLoopKind, why error) {
+	switch {
+	case why == nil:
+	case wanted == config.LoopAIO:
+		log.Warn().Err(why).Str("hint", `It needs room in fs.aio-max-nr, and a seccomp profile that allows io_setup, io_submit and io_destroy. Or set event_loop = "auto".`).
+			Msg("aio is not available: the event loops use epoll")
+	default:
+		log.Warn().Err(why).Str("hint", `It needs Linux 5.18, kernel.io_uring_disabled = 0, and a seccomp profile that allows io_uring_setup and io_uring_enter. Or set event_loop = "auto".`).
 			Msg("io_uring is not available: the event loops use epoll")
 	}
 }

@@ -8,7 +8,7 @@ HISTORIES ?= 10000
 SCRIPTS ?= 10000
 FIRST ?= 0
 
-# EVENT_LOOP=epoll or io_uring: every Fencepost that a test, the twins or a soak starts runs on it. One that cannot is a failure.
+# EVENT_LOOP=epoll, aio or io_uring: every Fencepost that a test, the twins or a soak starts runs on it. One that cannot is a failure.
 ifdef EVENT_LOOP
 export FENCEPOST_E2E_LOOP := $(EVENT_LOOP)
 endif
@@ -87,8 +87,9 @@ ON_EPOLL := Conversations ConversationsTogether MixedProtocolsUnderLoad DeepPipe
 	CancelHitsItsOwn ClientsThatVanish NobodyGetsAnothersAnswer ReplayDeaths LoopsShareAConnection FailoverWithSessionState
 
 .PHONY: test-epoll
-test-epoll: test-tools test-program ## a part of the end-to-end tests on epoll; the others use io_uring where the system allows it
+test-epoll: test-tools test-program ## a part of the end-to-end tests on epoll and on aio; the others use io_uring where the system allows it
 	@FENCEPOST_E2E_LOOP=epoll $(GO_TEST) $(call only,$(ON_EPOLL)) $(TALLY)
+	@FENCEPOST_E2E_LOOP=aio $(GO_TEST) $(call only,$(ON_EPOLL)) $(TALLY)
 
 .PHONY: test-drivers
 test-drivers: test-tools test-program ## every driver, JDBC, node-postgres, PDO and Django too, against every version

@@ -42,10 +42,10 @@ type Fencepost struct {
 	// Number of event loops, the threads that serve connections. Raise it when the process keeps one core busy. "auto" starts
 	// one for each available core, at most 8. All loops share each pool's connections.
 	EventLoops int `key:"event_loops" default:"1" min:"1" max:"256" reload:"restart"`
-	// How the event loops read and write sockets. "auto" uses io_uring where the system allows it, epoll on other Linux
-	// systems, and "portable" elsewhere. "io_uring" saves system calls under load; if the kernel or a seccomp profile
-	// forbids it, Fencepost warns and uses epoll. Choose "epoll" if your security policy rules out io_uring. "portable" is
-	// slower and runs on every system. SHOW LOOPS shows which one is in use.
+	// How the event loops read and write sockets. "auto" takes the first of "io_uring", "aio", "epoll" and "portable" that
+	// works. The first two save system calls under load; if you name one that the system forbids, Fencepost warns and uses
+	// epoll. Choose "aio" if your security policy rules out io_uring. "portable" is slower and runs on every system.
+	// SHOW LOOPS shows which one is in use.
 	EventLoop EventLoopKind `key:"event_loop" default:"auto" reload:"restart"`
 
 	// When a server connection returns to its pool: "session" (when the client disconnects), "transaction" (after each

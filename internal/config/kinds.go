@@ -42,6 +42,7 @@ const (
 	LoopAuto     EventLoopKind = "auto"
 	LoopEpoll    EventLoopKind = "epoll"
 	LoopIOUring  EventLoopKind = "io_uring"
+	LoopAIO      EventLoopKind = "aio"
 	LoopPortable EventLoopKind = "portable"
 )
 
@@ -199,7 +200,9 @@ func (SSLMode) words() []string {
 	return []string{"disable", "allow", "prefer", "require", "verify-ca", "verify-full"}
 }
 func (ChannelBinding) words() []string { return []string{"prefer", "disable", "require"} }
-func (EventLoopKind) words() []string  { return []string{"auto", "epoll", "io_uring", "portable"} }
+func (EventLoopKind) words() []string {
+	return []string{"auto", "epoll", "io_uring", "aio", "portable"}
+}
 func (SigtermAction) words() []string  { return []string{"drain", "wait_for_clients"} }
 func (LogLevel) words() []string       { return []string{"debug", "info", "warn", "error"} }
 func (LogFormat) words() []string      { return []string{"auto", "json", "console", "pgbouncer"} }

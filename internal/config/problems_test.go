@@ -78,7 +78,7 @@ func TestValues(t *testing.T) {
 		{`pool_mode = ""`, "= \"\": must be one of \"session\", \"transaction\", \"statement\""},
 		{`pool_mode = 1`, "= 1: must be one of \"session\", \"transaction\", \"statement\""},
 		{`auth_type = "gss"`, "= \"gss\": must be one of \"trust\", \"password\", \"md5\", \"scram-sha-256\", \"plain\", \"any\", \"hba\", \"cert\", \"ldap\", \"pam\""},
-		{`event_loop = "kqueue"`, "= \"kqueue\": must be one of \"auto\", \"epoll\", \"io_uring\", \"portable\""},
+		{`event_loop = "kqueue"`, "= \"kqueue\": must be one of \"auto\", \"epoll\", \"io_uring\", \"aio\", \"portable\""},
 		{`sigterm = "stop"`, "= \"stop\": must be one of \"drain\", \"wait_for_clients\""},
 		{`log_level = "trace"`, "= \"trace\": must be one of \"debug\", \"info\", \"warn\", \"error\""},
 		{`log_format = "text"`, "= \"text\": must be one of \"auto\", \"json\", \"console\", \"pgbouncer\""},

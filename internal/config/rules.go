@@ -46,7 +46,7 @@ func (r *reader) validateProcess(f *Fencepost) {
 	if f.ListenAddr == "" && f.UnixSocketDir == "" {
 		r.problem("must not be empty together with unix_socket_dir: clients could not connect", "", "fencepost", "listen_addr")
 	}
-	needsEpoll := f.EventLoop == LoopEpoll || f.EventLoop == LoopIOUring
+	needsEpoll := f.EventLoop == LoopEpoll || f.EventLoop == LoopIOUring || f.EventLoop == LoopAIO
 	if needsEpoll && !hasEpoll {
 		r.problem(`must be "auto" or "portable": this system has no epoll`, string(f.EventLoop), "fencepost", "event_loop")
 	}

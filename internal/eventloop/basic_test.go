@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"runtime"
+	"strings"
 	"testing"
 
 	"fencepost/soak/rig/poll"
@@ -21,8 +22,14 @@ func kinds(t *testing.T, f func(t *testing.T, kind Kind)) {
 func onDescriptors(t *testing.T, f func(t *testing.T, kind Kind)) {
 	if defaultKind == Epoll {
 		t.Run(string(Epoll), func(t *testing.T) { f(t, Epoll) })
-		t.Run(string(IOUring), func(t *testing.T) { f(t, IOUring) })
+		withBundles(t, f)
 	}
+}
+
+// withBundles runs a test with each implementation that has a bundler.
+func withBundles(t *testing.T, f func(t *testing.T, kind Kind)) {
+	t.Run(string(IOUring), func(t *testing.T) { f(t, IOUring) })
+	t.Run(string(AIO), func(t *testing.T) { f(t, AIO) })
 }
 
 func newGroup(t testing.TB, opt Options) *Group {
@@ -46,7 +53,7 @@ func newGroup(t testing.TB, opt Options) *Group {
 func skipIfForbidden(t testing.TB, err error) {
 	t.Helper()
 	var refused *os.SyscallError
-	if errors.As(err, &refused) {
+	if errors.As(err, &refused) && strings.HasPrefix(refused.Syscall, "io_uring") {
 		t.Skipf("no io_uring here: %v", err)
 	}
 	t.Fatal(err)

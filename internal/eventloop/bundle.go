@@ -37,26 +37,37 @@ func (c *transfer) outcome() (int, error) {
 	return 0, os.NewSyscallError("recv", syscall.Errno(-c.result))
 }
 
-// bundler makes the reads of a batch in one system call, and its writes in another. Only an IOUring loop has one.
+// callQueue has the kernel make several reads or writes in one system call. None of them can wait, and the queue is empty between two
+// bundles: the kernel holds no buffer and no descriptor of ours while other code runs (docs/dev/decisions/0032-batches.md).
+type callQueue interface {
+	// submit makes the calls, at most ringSize, in their order. Their buffers must be on the heap, where nothing moves. It sets all
+	// results to notMade, and returns how many calls the kernel has taken, which may be short of memory.
+	submit(calls []transfer) (taken int, _ error)
+	// collect sets the results of the calls that have ended, and returns their number.
+	collect(calls []transfer) int
+	// wait gives the kernel time to end a call.
+	wait()
+	close()
+}
+
+// bundler makes the reads of a batch in one system call, and its writes in another. Only IOUring and AIO loops have one.
 type bundler struct {
-	ring   *ring
+	queue  callQueue
 	calls  []transfer
 	in     []byte          // ringInput for each event
 	reads  []*readiness    // of calls, while they are reads
 	writes []deferredWrite // of calls, while they are writes; at most one for a connection, since it may be short
 }
 
-func newBundler() (*bundler, error) {
-	r, err := newRing()
-	if err != nil {
-		return nil, err
-	}
-	return &bundler{ring: r, in: make([]byte, batchEvents*ringInput)}, nil
-}
-
 func (u *bundler) run(l *loop) {
 	l.count.Bundles++
-	u.ring.run(u.calls)
+	open, _ := u.queue.submit(u.calls) // What the kernel has not taken is left to plain calls.
+	open -= u.queue.collect(u.calls)
+	for open > 0 {
+		// No known kernel comes here. One that finishes a call late must be done with the buffer before anybody else has it.
+		u.queue.wait()
+		open -= u.queue.collect(u.calls)
+	}
 }
 
 // readAhead is the first pass of a batch. What it does not read is read when the event is handled.
@@ -115,25 +126,37 @@ func (u *bundler) send() {
 	u.calls, u.writes = u.calls[:0], u.writes[:0]
 }
 
-// bundleAll gives each loop a ring, or none of them.
-func bundleAll(loops []*loop) (err error) {
-	if err := checkSeccomp(); err != nil {
+// bundleFastest gives the loops the best kind of bundler that works here, and returns the kind of loop that they are then.
+func bundleFastest(loops []*loop) Kind {
+	for _, kind := range []Kind{IOUring, AIO} {
+		if bundleAll(loops, kind) == nil {
+			return kind
+		}
+	}
+	return Epoll
+}
+
+// bundleAll gives each loop a bundler, or none of them.
+func bundleAll(loops []*loop, kind Kind) error {
+	if err := checkSeccomp(kind); err != nil {
 		return err
 	}
 	for i, l := range loops {
-		if l.batch.bundler, err = newBundler(); err != nil {
+		queue, err := newCallQueue(kind)
+		if err != nil {
 			for _, l := range loops[:i] {
 				l.batch.unbundle()
 			}
 			return err
 		}
+		l.batch.bundler = &bundler{queue: queue, in: make([]byte, batchEvents*ringInput)}
 	}
 	return nil
 }
 
 func (b *batch) unbundle() {
 	if b.bundler != nil {
-		b.bundler.ring.close()
+		b.bundler.queue.close()
 		b.bundler = nil
 	}
 }

@@ -11,25 +11,79 @@ import (
 	"fencepost/soak/rig/try"
 )
 
-// bundles runs a test on a ring that works, and on one whose kernel takes no call, as when it is short of memory.
-func bundles(t *testing.T, pair func(testing.TB) (a, b net.Conn), f func(r *rig)) {
-	for name, refused := range map[string]bool{"taken": false, "refused": true} {
-		t.Run(name, func(t *testing.T) {
-			r := newRig(t, Options{Kind: IOUring}, pair)
-			l := r.loops[0]
-			ring := l.batch.bundler.ring
-			if fd := ring.fd; refused {
-				r.on(func() { ring.fd = -1 })
-				defer r.on(func() { ring.fd = fd })
-			}
-			f(r)
-			r.on(func() {
-				if l.count.Bundles == 0 || *ring.cqHead != *ring.sqHead || refused != (*ring.sqHead == 3) {
-					t.Errorf("%d bundles; with the 3 of the proof %d calls were taken and %d ended", l.count.Bundles, *ring.sqHead, *ring.cqHead)
-				}
-			})
-		})
+// troubledQueue is a kernel that takes only the first calls of a bundle, as when it is short of memory, or that reports their ends late.
+type troubledQueue struct {
+	callQueue
+	takes  int
+	isLate bool
+
+	hasWaited    bool
+	taken, ended int
+}
+
+func (q *troubledQueue) submit(calls []transfer) (int, error) {
+	for i := range calls {
+		calls[i].result = notMade
 	}
+	taken, err := q.callQueue.submit(calls[:min(len(calls), q.takes)])
+	q.taken += taken
+	q.hasWaited = false
+	return taken, err
+}
+
+func (q *troubledQueue) collect(calls []transfer) int {
+	if q.isLate && !q.hasWaited {
+		return 0
+	}
+	ended := q.callQueue.collect(calls)
+	q.ended += ended
+	return ended
+}
+
+func (q *troubledQueue) wait() {
+	q.callQueue.wait()
+	q.hasWaited = true
+}
+
+// spoil makes the kernel refuse each submission until mend is called.
+func spoil(queue callQueue) (mend func()) {
+	if r, isRing := queue.(*ring); isRing {
+		fd := r.fd
+		r.fd = -1
+		return func() { r.fd = fd }
+	}
+	a := queue.(*aio)
+	a.pointers[0] = nil
+	return func() { a.pointers[0] = &a.requests[0] }
+}
+
+// bundles runs a test on each kind of queue, with a kernel that works and with each trouble.
+func bundles(t *testing.T, pair func(testing.TB) (a, b net.Conn), f func(r *rig)) {
+	withBundles(t, func(t *testing.T, kind Kind) {
+		for name, queue := range map[string]*troubledQueue{
+			"taken":        {takes: ringSize},
+			"refused":      {takes: ringSize},
+			"partly taken": {takes: 1},
+			"late":         {takes: ringSize, isLate: true},
+		} {
+			t.Run(name, func(t *testing.T) {
+				r := newRig(t, Options{Kind: kind}, pair)
+				l := r.loops[0]
+				queue.callQueue = l.batch.bundler.queue
+				isRefused := name == "refused"
+				if isRefused {
+					defer r.on(spoil(queue.callQueue))
+				}
+				r.on(func() { l.batch.bundler.queue = queue })
+				f(r)
+				r.on(func() {
+					if l.count.Bundles == 0 || queue.ended != queue.taken || isRefused != (queue.taken == 0) {
+						t.Errorf("%d bundles; %d calls were taken and %d ended", l.count.Bundles, queue.taken, queue.ended)
+					}
+				})
+			})
+		}
+	})
 }
 
 // inBatch runs f in a handler of a batch, and returns after that batch.
@@ -160,23 +214,25 @@ func TestEachWriteOfABundleHasItsOwnFate(t *testing.T) {
 
 // The kernel reports a reset once. If it came between the event and the bundle's read, the handler hears of it all the same.
 func TestBundledReadKeepsItsError(t *testing.T) {
-	r := newRig(t, Options{Kind: IOUring}, unixPair)
-	ends := newCollector(0)
-	reset, far := r.connect(ends, nil)
-	other, _ := r.connect(&hooks{}, nil)
-	r.on(func() {
-		reset.Write([]byte("unread"))
-		far.Close()
-		r.loops[0].batch.bundler.readAhead([]readiness{{c: reset, ev: evReadable}, {c: other, ev: evReadable}})
+	withBundles(t, func(t *testing.T, kind Kind) {
+		r := newRig(t, Options{Kind: kind}, unixPair)
+		ends := newCollector(0)
+		reset, far := r.connect(ends, nil)
+		other, _ := r.connect(&hooks{}, nil)
+		r.on(func() {
+			reset.Write([]byte("unread"))
+			far.Close()
+			r.loops[0].batch.bundler.readAhead([]readiness{{c: reset, ev: evReadable}, {c: other, ev: evReadable}})
+		})
+		if err := get(t, ends.end); !errors.Is(err, unix.ECONNRESET) {
+			t.Errorf("closed with %v", err)
+		}
 	})
-	if err := get(t, ends.end); !errors.Is(err, unix.ECONNRESET) {
-		t.Errorf("closed with %v", err)
-	}
 }
 
 func TestStopClosesTheRings(t *testing.T) {
 	g := newGroup(t, Options{Kind: IOUring, Loops: 2})
-	fd := g.loops[1].batch.bundler.ring.fd
+	fd := g.loops[1].batch.bundler.queue.(*ring).fd
 	var before, after unix.Stat_t
 	try.To(unix.Fstat(fd, &before))
 	g.Stop()

@@ -17,7 +17,6 @@ import (
 
 const (
 	defaultKind = Epoll
-	fastestKind = IOUring
 
 	// rawWait is how long a busy loop waits without telling the Go scheduler. While it does, sysmon has nothing to retake
 	// and no other thread is woken; it is below the 10 ms after which sysmon would send a preemption signal. A

@@ -10,19 +10,12 @@ import (
 
 // There are no Epoll loops here; nothing below is reached by a Portable loop.
 
-const (
-	defaultKind = Portable
-	fastestKind = Portable
-)
+const defaultKind = Portable
 
 var errNoEpoll = errors.New("eventloop: epoll loops exist on Linux only")
 
-type ring struct{}
-
-func checkSeccomp() error     { return nil }
-func newRing() (*ring, error) { return nil, errNoEpoll }
-func (*ring) run([]transfer)  {}
-func (*ring) close()          {}
+func checkSeccomp(Kind) error              { return nil }
+func newCallQueue(Kind) (callQueue, error) { return nil, errNoEpoll }
 
 func newEpoll(*loop) (poller, error)          { return nil, errNoEpoll }
 func fdSocket(nc net.Conn) (*socket, error)   { nc.Close(); return nil, errNoEpoll }

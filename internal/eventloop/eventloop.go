@@ -12,7 +12,7 @@
 // drained, then the next event. Bytes a handler keeps with Conn.Stash stay in the loop's shared read buffer until the
 // run queue has been drained, so that a checkout answered within the turn forwards them without a copy; whatever is
 // still stashed then is copied once. When several sockets are ready together, an Epoll loop reads them all first and sends short
-// writes last (batch.go). An IOUring loop is an Epoll loop that needs one system call for each of these two passes (bundle.go).
+// writes last (batch.go). An IOUring or AIO loop is an Epoll loop that needs one system call for each of these two passes (bundle.go).
 package eventloop
 
 import (
@@ -133,9 +133,10 @@ type Kind string
 
 // The implementations.
 const (
-	Auto     Kind = "auto"     // the first of IOUring, Epoll and Portable that works here
+	Auto     Kind = "auto"     // the first of IOUring, AIO, Epoll and Portable that works here
 	Epoll    Kind = "epoll"    // Linux only
 	IOUring  Kind = "io_uring" // Epoll with the reads and writes of a batch in one system call each; see Group.Fallback
+	AIO      Kind = "aio"      // the same with io_submit, which containers allow
 	Portable Kind = "portable" // goroutines; slower, runs anywhere and inside a synctest bubble
 )
 

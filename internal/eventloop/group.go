@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -29,7 +30,7 @@ type Group struct {
 	streams map[*stream]int // how many of its goroutines run
 }
 
-// epollLoops counts the Epoll and IOUring loops of all groups: the demo runs several members in one process.
+// epollLoops counts the Epoll, IOUring and AIO loops of all groups: the demo runs several members in one process.
 var epollLoops struct {
 	sync.Mutex
 	n atomic.Int32 // may be read without the lock
@@ -45,7 +46,7 @@ func reserveProcessors(n int) int {
 	return n
 }
 
-// NewGroup starts the loops. It raises GOMAXPROCS to one more than the process has Epoll and IOUring loops, if it is lower:
+// NewGroup starts the loops. It raises GOMAXPROCS to one more than the process has Epoll, IOUring and AIO loops, if it is lower:
 // a busy loop keeps its processor while it waits, and everything else needs one too.
 func NewGroup(opt Options) (*Group, error) {
 	if opt.Kind == "" {
@@ -54,13 +55,12 @@ func NewGroup(opt Options) (*Group, error) {
 			opt.Kind = Portable
 		}
 	}
-	isAuto := opt.Kind == Auto
-	if isAuto {
-		opt.Kind = fastestKind
+	if opt.Kind == Auto && defaultKind == Portable {
+		opt.Kind = Portable
 	}
 	opt.Loops = max(opt.Loops, 1)
 	switch {
-	case opt.Kind != Epoll && opt.Kind != IOUring && opt.Kind != Portable:
+	case !slices.Contains([]Kind{Auto, Epoll, IOUring, AIO, Portable}, opt.Kind):
 		return nil, fmt.Errorf("eventloop: no loops of kind %q", opt.Kind)
 	case opt.Seed != nil && opt.Kind != Portable:
 		return nil, errors.New("eventloop: only portable loops can be seeded")
@@ -82,14 +82,15 @@ func NewGroup(opt Options) (*Group, error) {
 		}
 		g.loops = append(g.loops, l)
 	}
-	if opt.Kind == IOUring {
-		err := bundleAll(g.loops)
-		if err != nil {
+	switch opt.Kind {
+	case Auto:
+		g.opt.Kind = bundleFastest(g.loops)
+	case IOUring, AIO:
+		g.fallback = bundleAll(g.loops, opt.Kind)
+		if g.fallback != nil {
 			g.opt.Kind = Epoll
 		}
-		if !isAuto {
-			g.fallback = err
-		}
+	case Epoll, Portable:
 	}
 	loops := opt.Loops
 	if opt.Kind != Portable {
@@ -107,7 +108,7 @@ func NewGroup(opt Options) (*Group, error) {
 	return g, nil
 }
 
-// Fallback is why the loops are Epoll loops although IOUring was asked for; nil if they are what was asked for.
+// Fallback is why the loops are Epoll loops although IOUring or AIO was asked for; nil if they are what was asked for.
 func (g *Group) Fallback() error { return g.fallback }
 
 // Loops are all loops, in the order of their index.
@@ -122,7 +123,7 @@ func (g *Group) Loops() []Loop {
 // Loop is the loop with index i.
 func (g *Group) Loop(i int) Loop { return g.loops[i] }
 
-// Socket takes a connection over, so that a loop of the group can adopt it (any goroutine). For Epoll and IOUring loops its
+// Socket takes a connection over, so that a loop of the group can adopt it (any goroutine). For Epoll, IOUring and AIO loops its
 // descriptor is taken out of Go's netpoller, which needs a *net.TCPConn or *net.UnixConn; Portable loops take any
 // net.Conn. Both take a *tls.Conn over a Carrier, after its handshake. nc must not be used any more, also when an error is returned: it is closed then.
 func (g *Group) Socket(nc net.Conn) (Socket, error) {

@@ -36,7 +36,7 @@ func rigs(t *testing.T, opt Options, f func(t *testing.T, r *rig)) {
 	}
 	variants := []variant{{Portable, "tcp", tcpConns}, {Portable, "memory", mem}}
 	if defaultKind == Epoll {
-		for _, k := range []Kind{Epoll, IOUring} {
+		for _, k := range []Kind{Epoll, IOUring, AIO} {
 			variants = append(variants, variant{k, "tcp", tcpConns}, variant{k, "unix", unixPair}, variant{k, "tls", tlsOver(tcpConns)})
 		}
 	}

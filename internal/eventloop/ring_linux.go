@@ -1,10 +1,7 @@
 package eventloop
 
 import (
-	"errors"
-	"fmt"
 	"os"
-	"runtime"
 	"sync/atomic"
 	"syscall"
 	"unsafe"
@@ -58,8 +55,7 @@ type completion struct {
 	_      uint32
 }
 
-// ring is an io_uring that makes several reads or writes in one system call. None of them can wait, and it is empty between two calls of
-// run: the kernel holds no buffer and no descriptor of ours while other code runs (docs/dev/decisions/0032-batches.md).
+// ring is the callQueue of io_uring.
 type ring struct {
 	fd             int
 	mapped         [][]byte
@@ -70,18 +66,14 @@ type ring struct {
 }
 
 // newRing fails where the kernel is too old, or where it or a sandbox refuses.
-func newRing() (*ring, error) {
+func newRing() (callQueue, error) {
 	p := ringParams{flags: setupSubmitAll}
 	fd, _, e := syscall.RawSyscall(unix.SYS_IO_URING_SETUP, ringSize, uintptr(unsafe.Pointer(&p)), 0)
 	if e != 0 {
 		return nil, os.NewSyscallError("io_uring_setup", e)
 	}
 	r := &ring{fd: int(fd)}
-	err := r.attach(&p)
-	if err == nil {
-		err = r.prove()
-	}
-	if err != nil {
+	if err := r.attach(&p); err != nil {
 		r.close()
 		return nil, err
 	}
@@ -108,45 +100,9 @@ func (r *ring) attach(p *ringParams) error {
 	return nil
 }
 
-// proofBytes is where prove reads and writes: no stack, which could move. Its first byte is only read.
-var proofBytes [2]byte
-
-// prove tries what run relies on: that a read of an empty socket ends at once, and that calls are made in their order. A sandbox may
-// also allow a ring and forbid its use.
-func (r *ring) prove() error {
-	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return os.NewSyscallError("socketpair", err)
-	}
-	defer func() { _, _ = unix.Close(fds[0]), unix.Close(fds[1]) }()
-	read := transfer{fd: int32(fds[0]), b: proofBytes[1:]}
-	calls := []transfer{read, {send: true, fd: int32(fds[1]), b: proofBytes[:1]}, read}
-	taken, e := r.submit(calls)
-	if e != 0 {
-		return os.NewSyscallError("io_uring_enter", e)
-	}
-	if done := r.collect(calls); taken != len(calls) || done != taken {
-		return errors.New("io_uring leaves calls unfinished")
-	}
-	if got := [...]int32{calls[0].result, calls[1].result, calls[2].result}; got != [...]int32{notMade, 1, 1} {
-		return fmt.Errorf("io_uring does not read and write sockets: results %d", got)
-	}
-	return nil
-}
-
-// run makes the calls, at most ringSize, in their order and sets their results. Their buffers must be on the heap, where nothing moves.
-func (r *ring) run(calls []transfer) {
-	open, _ := r.submit(calls) // what the kernel has not taken is left to plain calls
-	for open -= r.collect(calls); open > 0; open -= r.collect(calls) {
-		// No known kernel comes here. One that finishes a call late must be done with the buffer before anybody else has it.
-		_, _, _ = syscall.RawSyscall6(unix.SYS_IO_URING_ENTER, uintptr(r.fd), 0, 1, enterGetEvents, 0, 0)
-	}
-	runtime.KeepAlive(calls)
-}
-
-// submit returns how many calls the kernel has taken; it may be short of memory. The others are withdrawn, which is safe because the kernel
-// looks at the queue only during io_uring_enter.
-func (r *ring) submit(calls []transfer) (taken int, _ syscall.Errno) {
+// submit implements callQueue. Calls that the kernel has not taken are withdrawn, which is safe because it looks at the queue only during
+// io_uring_enter.
+func (r *ring) submit(calls []transfer) (taken int, err error) {
 	first := *r.sqTail
 	for i := range calls {
 		c := &calls[i]
@@ -155,27 +111,30 @@ func (r *ring) submit(calls []transfer) (taken int, _ syscall.Errno) {
 		if c.send {
 			op, flags = opSend, flags|unix.MSG_NOSIGNAL
 		}
-		r.submissions[(first+uint32(i))%ringSize] = submission{op: op, flags: flags, fd: c.fd, index: uint64(i),
-			addr: uint64(uintptr(unsafe.Pointer(unsafe.SliceData(c.b)))), length: uint32(len(c.b))}
+		r.submissions[(first+uint32(i))%ringSize] = submission{op: op, flags: flags, fd: c.fd, index: uint64(i), addr: c.address(), length: uint32(len(c.b))}
 		c.result = notMade
 	}
 	atomic.StoreUint32(r.sqTail, first+uint32(len(calls)))
 	_, _, e := syscall.RawSyscall6(unix.SYS_IO_URING_ENTER, uintptr(r.fd), uintptr(len(calls)), 0, 0, 0, 0)
 	*r.sqTail = atomic.LoadUint32(r.sqHead)
-	return int(*r.sqTail - first), e
+	if e != 0 {
+		err = os.NewSyscallError("io_uring_enter", e)
+	}
+	return int(*r.sqTail - first), err
 }
 
-// collect sets the results of the calls that have ended, and returns their number.
 func (r *ring) collect(calls []transfer) int {
 	first, end := *r.cqHead, atomic.LoadUint32(r.cqTail)
 	for at := first; at != end; at++ {
 		done := &r.completions[at%(2*ringSize)]
-		if e := syscall.Errno(-done.result); e != unix.EINTR && e != unix.ENOMEM { // these say nothing about the socket
-			calls[done.index].result = done.result
-		}
+		calls[done.index].finish(done.result)
 	}
 	atomic.StoreUint32(r.cqHead, end)
 	return int(end - first)
+}
+
+func (r *ring) wait() {
+	_, _, _ = syscall.RawSyscall6(unix.SYS_IO_URING_ENTER, uintptr(r.fd), 0, 1, enterGetEvents, 0, 0)
 }
 
 func (r *ring) close() {

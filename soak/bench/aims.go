@@ -59,6 +59,11 @@ var aims = []aim{
 	{loads: "block", figure: allocations, bound: noAllocation, arm: armDefer},
 	{loads: `\d+ idle`, figure: idleClient, bound: 1, arm: armEpoll},
 
+	// In a container.
+	{loads: `\w+ c=16|read-write`, figure: cpu, bound: 1.0, over: armPgBouncer, arm: armContainer},
+	{loads: `\w+ c=64`, figure: cpu, bound: 0.7, over: armPgBouncer, arm: armContainer},
+	{loads: selects, figure: allocations, bound: noAllocation, arm: armContainer},
+
 	// Fresh reads. Without their share the cost would be met by reading on the primary.
 	{loads: reads, figure: cpu, bound: 1.3, over: armFencepost, arm: armFresh},
 	{loads: reads, figure: onStandbys, bound: 95, arm: armFresh},

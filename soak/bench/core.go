@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"fencepost/soak/rig/seccomp"
 )
 
 // cores are the CPUs of the run: all, and all but the one that the arms with a core of their own get.
@@ -29,6 +31,9 @@ func readCores() (c cores, err error) {
 
 // command is how an arm's program is run. The program is on its core from the start, so that it sizes itself for one.
 func (c cores) command(arm string, argv ...string) []string {
+	if arm == armContainer {
+		return seccomp.Container().Command(argv...)
+	}
 	if !hasCore(arm) {
 		return argv
 	}

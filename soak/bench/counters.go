@@ -123,7 +123,7 @@ type tracer map[string][]int // by system call, "" for all: descriptors of perf 
 
 // tracedSyscalls are those a pooler may use on its way; the rest only shows in the sum.
 var tracedSyscalls = []string{"sendto", "recvfrom", "read", "write", "writev", "epoll_wait", "epoll_pwait", "epoll_ctl",
-	"futex", "nanosleep", "io_uring_enter"}
+	"futex", "nanosleep", "io_uring_enter", "io_submit"}
 
 // start starts counting for all threads of a process, and those they start. It needs root and tracefs.
 func (t tracer) start(pid int) (err error) {

@@ -67,6 +67,7 @@ const (
 	armCore          = "fencepost-core"
 	armSet           = "fencepost-set" // with the settings of -set
 	armEpoll         = "fencepost-epoll"
+	armContainer     = "fencepost-container" // under a seccomp filter that refuses io_uring
 	armUring         = "fencepost-uring"
 	armUringCore     = "fencepost-uring-core"
 	armUnnamed       = "fencepost-unnamed" // with prepare_unnamed
@@ -80,7 +81,7 @@ const (
 )
 
 var knownArms = []string{armPgBouncer, armPgBouncerAA, armFencepost, armFencepostAA, armLoops2, armLoops4, armAuto, armAlways,
-	armPgBouncerCore, armCore, armSet, armEpoll, armUring, armUringCore, armUnnamed, armDefer, armFresh, armResolve, armLimit, armLimitCore, armOther, armDirect}
+	armPgBouncerCore, armCore, armSet, armEpoll, armContainer, armUring, armUringCore, armUnnamed, armDefer, armFresh, armResolve, armLimit, armLimitCore, armOther, armDirect}
 
 func parseOptions(args []string, getenv func(string) string) (options, error) {
 	var o options

@@ -90,8 +90,8 @@ func (l *lab) start(ctx context.Context, arm string, w world, trips *tripCounter
 		try.To(l.startPeer(p))
 	}
 	err = p.proc.Await(ctx, 15*time.Second, func(ctx context.Context) error { return visit(ctx, p.addr, "SELECT 1", (*client).close) })
-	if err == nil && variants[arm].line == uring && !hasRing(p.proc.PID()) {
-		err = fmt.Errorf("%s runs on epoll, since this system forbids io_uring: name the other arms with -arms", arm)
+	if err == nil && arm == armContainer && product.LoopKind(p.proc.PID()) != "aio" {
+		err = fmt.Errorf("%s runs on epoll, since this system forbids aio: name the other arms with -arms", arm)
 	}
 	if err == nil && l.opts.fifo {
 		err = realtime(p.proc.PID())
@@ -101,13 +101,6 @@ func (l *lab) start(ctx context.Context, arm string, w world, trips *tripCounter
 		return nil, err
 	}
 	return p, nil
-}
-
-// hasRing reports whether a process has an io_uring open.
-func hasRing(pid int) bool {
-	p, _ := proc.Proc(pid)
-	files, _ := p.FileDescriptorTargets() // a process that has ended has none
-	return slices.Contains(files, "anon_inode:[io_uring]")
 }
 
 // maxClientConn leaves room for every measurement and for the harness's own connections.
@@ -173,6 +166,7 @@ var variants = map[string]variant{
 	armFencepost: {loops: 1}, armFencepostAA: {loops: 1}, armLoops2: {loops: 2}, armLoops4: {loops: 4}, armCore: {loops: 1}, armSet: {loops: 1},
 	armAuto: {loops: 1, role: "auto"}, armAlways: {loops: 1, role: "auto", fence: "always"},
 	armEpoll:     {loops: 1, line: `event_loop = "epoll"`, loads: "applications defaults"},
+	armContainer: {loops: 1, line: `event_loop = "auto"`, loads: "select-16 select-64 read-write"},
 	armUring:     {loops: 1, line: uring},
 	armUringCore: {loops: 1, line: uring},
 	armUnnamed:   {loops: 1, line: "prepare_unnamed = true", loads: "unnamed orm pipeline"},

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"fencepost/soak/rig/product"
 	"fencepost/soak/rig/try"
 )
 
@@ -28,7 +29,7 @@ func (l *lab) runWorld(ctx context.Context, rep *report, w world) (err error) {
 		}
 	}
 	if p := poolers[armFencepost]; p != nil {
-		rep.Versions["fencepost uses io_uring"] = fmt.Sprint(hasRing(p.proc.PID()))
+		rep.Versions["fencepost uses io_uring"] = fmt.Sprint(product.LoopKind(p.proc.PID()) == "io_uring")
 	}
 	for _, n := range l.opts.counts() {
 		if n.part().world == w {

@@ -119,7 +119,7 @@ func pairs(samples []sample, o options) []pair {
 	compared := [][2]string{{armFencepostAA, armFencepost}, {armPgBouncerAA, armPgBouncer}, {armFencepost, armOther}, {armLoops2, armFencepost},
 		{armLoops4, armFencepost}, {armAuto, armFencepost}, {armAlways, armFencepost}, {armSet, armFencepost},
 		{armEpoll, armFencepost}, {armUring, armFencepost}, {armUringCore, armCore}, {armUnnamed, armFencepost}, {armDefer, armFencepost}, {armFresh, armFencepost},
-		{armResolve, armFencepost}, {armFencepost, armLimit}, {armCore, armLimitCore}}
+		{armContainer, armFencepost}, {armResolve, armFencepost}, {armFencepost, armLimit}, {armCore, armLimitCore}}
 	for _, peer := range slices.Sorted(maps.Keys(o.peers)) {
 		compared = append(compared, [2]string{armFencepost, peer}, [2]string{armSet, peer}, [2]string{armUring, peer}, [2]string{armUnnamed, peer})
 	}

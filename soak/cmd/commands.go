@@ -56,7 +56,7 @@ anything was seen that may not be; docs/dev/soak.md says what that is.`,
 	f.StringVar(&o.Binary, "binary", o.Binary, "program of Fencepost; empty: built from this module")
 	f.BoolVar(&o.Race, "race", o.Race, "build Fencepost with the race detector (needs gcc)")
 	f.IntVar(&o.Loops, "loops", o.Loops, "event loops of Fencepost")
-	f.StringVar(&o.LoopKind, "loop-kind", o.LoopKind, "epoll, io_uring or portable; empty: Fencepost's default")
+	f.StringVar(&o.LoopKind, "loop-kind", o.LoopKind, "epoll, io_uring, aio or portable; empty: Fencepost's default")
 	f.DurationVar(&o.Sabotage, "sabotage", o.Sabotage, "mean pause between two acts of sabotage; 0: none")
 	f.DurationVar(&o.Restart, "restart", o.Restart, "restart PostgreSQL once in each such time; 0: never")
 	f.Func("only", "clients do only the activities whose name matches, and leave in an orderly way", func(s string) (err error) {

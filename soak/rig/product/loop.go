@@ -17,8 +17,8 @@ import (
 // LoopVariable names the environment variable with the event_loop of all settings that name none.
 const LoopVariable = "FENCEPOST_E2E_LOOP"
 
-// ErrNoRing says that a Fencepost was told to use io_uring and does not.
-var ErrNoRing = errors.New(`event_loop is "io_uring", but the process has no io_uring`)
+// ErrFellBack says that a Fencepost was told to use io_uring or aio and does not.
+var ErrFellBack = errors.New("the process does not use the event_loop of its settings")
 
 func (s Settings) withLoop() Settings {
 	kind := os.Getenv(LoopVariable)
@@ -32,26 +32,43 @@ func (s Settings) withLoop() Settings {
 	return s
 }
 
-// awaitRing keeps a run that is meant for io_uring from passing on epoll. It looks at the open files, since not every run has a console or
-// a log with warnings; the log only shortens the wait.
-func (f *Fencepost) awaitRing(ctx context.Context, p *program.Process) error {
+// kindThatMayFallBack finds such an event_loop in a settings file.
+var kindThatMayFallBack = regexp.MustCompile(`event_loop = "(io_uring|aio)"`)
+
+// awaitLoopKind keeps a run that is meant for io_uring or aio from passing on epoll. It looks at the process, since not every run has a
+// console or a log with warnings; the log only shortens the wait.
+func (f *Fencepost) awaitLoopKind(ctx context.Context, p *program.Process) error {
 	text, err := os.ReadFile(f.File)
-	if err != nil || f.config.MayFallBack || !strings.Contains(string(text), `event_loop = "io_uring"`) {
+	match := kindThatMayFallBack.FindSubmatch(text)
+	if err != nil || f.config.MayFallBack || match == nil {
 		return err
 	}
+	kind := string(match[1])
 	var refused error
 	err = p.Await(ctx, startLimit, func(context.Context) error {
 		for line := range strings.Lines(f.Log()) {
-			if strings.Contains(line, "io_uring is not available") {
-				refused = fmt.Errorf("%s: %w: %s", f.Name, ErrNoRing, strings.TrimSpace(line))
+			if strings.Contains(line, kind+" is not available") {
+				refused = fmt.Errorf("%s: %w: %s", f.Name, ErrFellBack, strings.TrimSpace(line))
 			}
 		}
-		if refused != nil || hasUsedRing(p.PID()) {
+		if refused != nil || LoopKind(p.PID()) == kind {
 			return nil //nolint:nilerr // the wait is over; refused is returned below
 		}
-		return ErrNoRing
+		return ErrFellBack
 	})
 	return errors.Join(err, refused)
+}
+
+// LoopKind is "io_uring" or "aio" if the kernel shows that a process uses it, and otherwise "epoll".
+func LoopKind(pid int) string {
+	if hasUsedRing(pid) {
+		return "io_uring"
+	}
+	mappings, _ := os.ReadFile(fmt.Sprintf("/proc/%d/maps", pid)) // A process that has ended has none.
+	if strings.Contains(string(mappings), "/[aio]") {
+		return "aio"
+	}
+	return "epoll"
 }
 
 // takenSubmissions matches what the kernel says about a ring from which it has taken a submission.

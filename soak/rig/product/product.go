@@ -44,7 +44,7 @@ type Config struct {
 	// SharesDir names the files NAME.toml and NAME.log instead of fencepost.toml and log, so that Dir can hold several members.
 	SharesDir bool
 
-	MayFallBack bool // else a start fails if event_loop is "io_uring" and the process uses epoll
+	MayFallBack bool // else a start fails if event_loop is "io_uring" or "aio" and the process uses epoll
 	Session     bool // see program.Command
 
 	Run     func(argv ...string) []string // how it is run; nil: as it is
@@ -146,7 +146,7 @@ func (f *Fencepost) Start(ctx context.Context) error {
 			return errors.Join(err, p.Kill())
 		}
 	}
-	if err := f.awaitRing(ctx, p); err != nil {
+	if err := f.awaitLoopKind(ctx, p); err != nil {
 		return errors.Join(err, p.Kill())
 	}
 	return nil

@@ -3,8 +3,6 @@ package pooling
 import (
 	"errors"
 	"fmt"
-	"os"
-	"runtime"
 	"strconv"
 	"strings"
 	"testing"
@@ -14,43 +12,24 @@ import (
 	"golang.org/x/sys/unix"
 
 	"fencepost/soak/rig/product"
+	"fencepost/soak/rig/seccomp"
 	"fencepost/soak/rig/try"
 	. "fencepost/test/e2e"
 )
 
-const onRing = `event_loop = "io_uring"`
-
-// forbidFlag, a system call's number, the filter's action for it and a command line make this program run that command under a seccomp filter.
-const forbidFlag = "-forbid-system-call"
-
-func init() {
-	if len(os.Args) < 5 || os.Args[1] != forbidFlag {
-		return
-	}
-	call, action := try.Get(strconv.Atoi(os.Args[2])), try.Get(strconv.Atoi(os.Args[3]))
-	filter := []unix.SockFilter{
-		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}, // the number
-		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: uint32(call), Jf: 1},
-		{Code: unix.BPF_RET | unix.BPF_K, K: uint32(action)},
-		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW},
-	}
-	runtime.LockOSThread() // the filter is this thread's, and exec keeps it
-	try.To(unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0))
-	prog := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
-	if _, _, e := unix.Syscall(unix.SYS_PRCTL, unix.PR_SET_SECCOMP, unix.SECCOMP_MODE_FILTER, uintptr(unsafe.Pointer(&prog))); e != 0 {
-		panic(e)
-	}
-	try.To(unix.Exec(os.Args[4], os.Args[4:], os.Environ()))
-}
+func onLoop(kind string) string { return fmt.Sprintf("event_loop = %q", kind) }
 
 // underFilter runs a command under a seccomp filter that takes the action for one system call.
-func underFilter(call int, action uint32) func(argv ...string) []string {
-	return func(argv ...string) []string {
-		return append([]string{try.Get(os.Executable()), forbidFlag, fmt.Sprint(call), fmt.Sprint(action)}, argv...)
-	}
+func underFilter(call, action uint32) func(argv ...string) []string {
+	return seccomp.Filter{call: action}.Command
 }
 
-func refusesWith(errno unix.Errno) uint32 { return unix.SECCOMP_RET_ERRNO | uint32(errno) }
+// inContainer is underFilter with a filter that refuses io_uring too.
+func inContainer(call, action uint32) func(argv ...string) []string {
+	filter := seccomp.Container()
+	filter[call] = action
+	return filter.Command
+}
 
 func needsRing(t *testing.T) {
 	t.Helper()
@@ -62,11 +41,20 @@ func needsRing(t *testing.T) {
 	unix.Close(int(fd))
 }
 
-// Clients that ask at once get their own answers, short and long, through bundles.
 func TestIOUring(t *testing.T) {
 	t.Parallel()
 	needsRing(t)
-	l := NewLab(t, "18", onRing, "default_pool_size = 4")
+	answersThroughBundles(t, "io_uring")
+}
+
+func TestAIO(t *testing.T) {
+	t.Parallel()
+	answersThroughBundles(t, "aio")
+}
+
+// answersThroughBundles checks that clients that ask at once get their own answers, short and long.
+func answersThroughBundles(t *testing.T, kind string) {
+	l := NewLab(t, "18", onLoop(kind), "default_pool_size = 4")
 	Await(t, "a hundred bundles", func() bool {
 		l.Clients(l.Transaction(), 12, func(i int, c *Raw) error {
 			for round := range 30 {
@@ -78,36 +66,39 @@ func TestIOUring(t *testing.T) {
 			return nil
 		})
 		loop := l.Rows("SHOW LOOPS")[0]
-		Same(t, "kind", loop["kind"], "io_uring")
+		Same(t, "kind", loop["kind"], kind)
 		return t.Failed() || try.Get(strconv.Atoi(loop["bundles"])) >= 100
 	})
 	l.AtRest()
 }
 
 // Under a filter like those of Docker (EPERM) and Podman (ENOSYS), or one that grants a ring and forbids its use, Fencepost says once why it
-// uses epoll, and serves. A run that was meant for io_uring does not pass.
-func TestIOUringIsForbidden(t *testing.T) {
+// uses epoll, and serves. A run that was meant for another kind does not pass.
+func TestEventLoopIsForbidden(t *testing.T) {
 	t.Parallel()
 	n, db := NewDatabase(t, "18")
 	for _, c := range []struct {
-		call   int
+		kind   string
+		call   uint32
 		action uint32
 		why    string
 	}{
-		{unix.SYS_IO_URING_SETUP, refusesWith(unix.EPERM), "io_uring_setup: operation not permitted"},
-		{unix.SYS_IO_URING_SETUP, refusesWith(unix.ENOSYS), "io_uring_setup: function not implemented"},
-		{unix.SYS_IO_URING_ENTER, refusesWith(unix.EPERM), "io_uring_enter: operation not permitted"},
-		{unix.SYS_IO_URING_SETUP, unix.SECCOMP_RET_KILL_PROCESS, "kills a process that calls io_uring_setup"},
+		{"io_uring", unix.SYS_IO_URING_SETUP, seccomp.Refuse(unix.EPERM), "io_uring_setup: operation not permitted"},
+		{"io_uring", unix.SYS_IO_URING_SETUP, seccomp.Refuse(unix.ENOSYS), "io_uring_setup: function not implemented"},
+		{"io_uring", unix.SYS_IO_URING_ENTER, seccomp.Refuse(unix.EPERM), "io_uring_enter: operation not permitted"},
+		{"io_uring", unix.SYS_IO_URING_SETUP, unix.SECCOMP_RET_KILL_PROCESS, "kills a process that calls io_uring_setup"},
+		{"aio", unix.SYS_IO_SETUP, seccomp.Refuse(unix.EAGAIN), "io_setup: resource temporarily unavailable"},
+		{"aio", unix.SYS_IO_SETUP, unix.SECCOMP_RET_KILL_PROCESS, "kills a process that calls io_setup"},
 	} {
 		t.Run(c.why, func(t *testing.T) {
 			if c.call == unix.SYS_IO_URING_ENTER {
 				needsRing(t)
 			}
 			config := product.Config{Program: try.Get(Program()), Dir: t.TempDir(),
-				Settings: Settings{Host: n.Addr(), DBName: db, Lines: []string{onRing, "event_loops = 2"}}.Data(t),
+				Settings: Settings{Host: n.Addr(), DBName: db, Lines: []string{onLoop(c.kind), "event_loops = 2"}}.Data(t),
 				Run:      underFilter(c.call, c.action)}
-			if f, err := product.Start(t.Context(), config); !errors.Is(err, product.ErrNoRing) {
-				t.Fatalf("a start that needs io_uring: %v", errors.Join(err, f.Kill()))
+			if f, err := product.Start(t.Context(), config); !errors.Is(err, product.ErrFellBack) {
+				t.Fatalf("a start that needs %s: %v", c.kind, errors.Join(err, f.Kill()))
 			}
 			config.Dir, config.MayFallBack = t.TempDir(), true
 			f, err := product.Start(t.Context(), config)
@@ -120,14 +111,14 @@ func TestIOUringIsForbidden(t *testing.T) {
 				Same(t, "kind and bundles", loop["kind"]+" "+loop["bundles"], "epoll 0")
 			}
 			Should(t, f.Stop())
-			if said := f.Lines(time.Time{}, "io_uring is not available"); len(said) != 1 || !strings.Contains(said[0].Text, c.why) || !strings.Contains(said[0].Text, `"warn"`) {
+			if said := f.Lines(time.Time{}, c.kind+" is not available"); len(said) != 1 || !strings.Contains(said[0].Text, c.why) || !strings.Contains(said[0].Text, `"warn"`) {
 				t.Errorf("the log says %v", said)
 			}
 		})
 	}
 }
 
-// With "auto", Fencepost serves under every kind of filter, takes io_uring if the filter allows it, and warns of nothing.
+// With "auto", Fencepost serves under every kind of filter, takes the best kind that the filter allows, and warns of nothing.
 func TestEventLoopAuto(t *testing.T) {
 	t.Parallel()
 	node, db := NewDatabase(t, "18")
@@ -138,11 +129,19 @@ func TestEventLoopAuto(t *testing.T) {
 	}{
 		{"no filter", nil, "io_uring"},
 		{"another call kills", underFilter(unix.SYS_SWAPON, unix.SECCOMP_RET_KILL_PROCESS), "io_uring"},
-		{"setup is refused", underFilter(unix.SYS_IO_URING_SETUP, refusesWith(unix.EPERM)), "epoll"},
-		{"setup kills the process", underFilter(unix.SYS_IO_URING_SETUP, unix.SECCOMP_RET_KILL_PROCESS), "epoll"},
-		{"setup kills the thread", underFilter(unix.SYS_IO_URING_SETUP, unix.SECCOMP_RET_KILL_THREAD), "epoll"},
-		{"setup raises SIGSYS", underFilter(unix.SYS_IO_URING_SETUP, unix.SECCOMP_RET_TRAP), "epoll"},
-		{"enter kills", underFilter(unix.SYS_IO_URING_ENTER, unix.SECCOMP_RET_KILL_PROCESS), "epoll"},
+		{"setup is refused", underFilter(unix.SYS_IO_URING_SETUP, seccomp.Refuse(unix.EPERM)), "aio"},
+		{"setup kills the process", underFilter(unix.SYS_IO_URING_SETUP, unix.SECCOMP_RET_KILL_PROCESS), "aio"},
+		{"setup kills the thread", underFilter(unix.SYS_IO_URING_SETUP, unix.SECCOMP_RET_KILL_THREAD), "aio"},
+		{"setup raises SIGSYS", underFilter(unix.SYS_IO_URING_SETUP, unix.SECCOMP_RET_TRAP), "aio"},
+		{"enter kills", underFilter(unix.SYS_IO_URING_ENTER, unix.SECCOMP_RET_KILL_PROCESS), "aio"},
+		{"fs.aio-max-nr is used up", inContainer(unix.SYS_IO_SETUP, seccomp.Refuse(unix.EAGAIN)), "epoll"},
+		{"the kernel lacks aio", inContainer(unix.SYS_IO_SETUP, seccomp.Refuse(unix.ENOSYS)), "epoll"},
+		{"io_setup is refused", inContainer(unix.SYS_IO_SETUP, seccomp.Refuse(unix.EPERM)), "epoll"},
+		{"io_setup does nothing", inContainer(unix.SYS_IO_SETUP, seccomp.Refuse(0)), "epoll"},
+		{"io_submit is refused", inContainer(unix.SYS_IO_SUBMIT, seccomp.Refuse(unix.EPERM)), "epoll"},
+		{"io_setup kills", inContainer(unix.SYS_IO_SETUP, unix.SECCOMP_RET_KILL_PROCESS), "epoll"},
+		{"io_submit kills", inContainer(unix.SYS_IO_SUBMIT, unix.SECCOMP_RET_KILL_PROCESS), "epoll"},
+		{"io_destroy kills", inContainer(unix.SYS_IO_DESTROY, unix.SECCOMP_RET_KILL_PROCESS), "epoll"},
 		{"socketpair kills", underFilter(unix.SYS_SOCKETPAIR, unix.SECCOMP_RET_KILL_PROCESS), "epoll"},
 		{"wait4 kills", underFilter(unix.SYS_WAIT4, unix.SECCOMP_RET_KILL_PROCESS), "epoll"},
 	} {
@@ -158,7 +157,7 @@ func TestEventLoopAuto(t *testing.T) {
 			l.Clients(l.Transaction(), 1, func(_ int, client *Raw) error { return echoes(client, "served") })
 			Same(t, "kind", l.Rows("SHOW LOOPS")[0]["kind"], c.kind)
 			Should(t, f.Stop())
-			if said := f.Lines(time.Time{}, "io_uring"); len(said) > 0 {
+			if said := f.Lines(time.Time{}, "is not available"); len(said) > 0 {
 				t.Errorf("the log says %v", said)
 			}
 		})
