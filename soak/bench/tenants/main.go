@@ -1,5 +1,5 @@
 // Command tenants measures how well pools share one limit of server connections, through Fencepost and through PgBouncer. It fails if
-// Fencepost logs in too often or lets a pool starve. docs/benchmarks.md describes the method.
+// Fencepost logs in too often or lets a pool starve. docs/dev/benchmark.md describes the method.
 package main
 
 import (
