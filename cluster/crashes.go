@@ -43,3 +43,10 @@ func (r *roster) crashes() (all []Crash) {
 func (r *roster) hasEndedUnnoticed(m *member) bool {
 	return !m.farewell && !m.Draining && !r.isPresent(m)
 }
+
+// absenceCounts is for how long it is held against a member that it has fallen silent.
+const absenceCounts = 2 * time.Minute
+
+func (m *member) recentAbsences(now time.Time) []time.Time {
+	return slices.DeleteFunc(slices.Clone(m.absences), func(at time.Time) bool { return now.Sub(at) >= absenceCounts })
+}

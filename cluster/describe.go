@@ -53,6 +53,8 @@ type MemberRow struct {
 	Servers   uint32
 	Draining  bool
 	Admin     string
+	// Absences is how often this run has fallen silent in the last two minutes.
+	Absences int
 	// Differs has the settings in which it should agree with this member and does not, once it has answered.
 	Differs []string
 	// Shares are sorted by server. There are none for a member that is not alive, or that runs without fleet_max_server_connections.
@@ -135,7 +137,7 @@ func (f *fleet) memberRows(now time.Time) []MemberRow {
 		r := MemberRow{
 			Member: m.Member, Self: m.self, Address: m.node.addr.String(), State: m.state, Since: m.since, Version: m.Version, Boot: m.Boot.String(),
 			PeerID: m.PeerID, RoundTrip: m.trip, LastHeard: m.heard, Clients: m.clients, Servers: m.servers, Draining: m.Draining,
-			Admin: m.Admin, Differs: slices.Clone(m.differs),
+			Admin: m.Admin, Differs: slices.Clone(m.differs), Absences: len(m.recentAbsences(now)),
 			SharesFindings: m.SharesFindings, Summary: f.summaryOf(now, m),
 		}
 		if !m.node.addr.IsValid() {

@@ -55,7 +55,8 @@ type member struct {
 	asked    digests           // of the settings that it was asked about last
 	differs  []string          // settings in which it differs
 
-	hasSuccessor bool // a later run of its name has arrived
+	absences     []time.Time // when it has lately fallen silent
+	hasSuccessor bool        // a later run of its name has arrived
 }
 
 // How long, and how many, members that are gone are remembered: to join them again, and for people.
@@ -116,6 +117,7 @@ func (r *roster) gone(now time.Time, name string) *member {
 		m.state = Left
 	} else {
 		r.vacancies++
+		m.absences = append(m.recentAbsences(now), now)
 	}
 	return m
 }

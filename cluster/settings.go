@@ -173,6 +173,7 @@ func shown(v string, there bool) string {
 	if !there {
 		return "not set"
 	}
+	v = strings.ReplaceAll(v, drift.Separator, ", ")
 	return fmt.Sprintf("%q", v[:min(len(v), 200)])
 }
 

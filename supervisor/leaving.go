@@ -38,6 +38,7 @@ func (s *Fencepost) run() {
 }
 
 func (s *Fencepost) partFromClients(how admin.Shutdown) {
+	s.drainBegan.Store(new(time.Now()))
 	s.draining.Store(true)
 	s.log.Info().Str("how", shutdownNames[how]).Msg("shutting down")
 	if fleet := s.Fleet(); fleet != nil {
@@ -153,6 +154,14 @@ func (s *Fencepost) drain(how admin.Shutdown) admin.Shutdown {
 		s.log.Warn().Int64("clients", serving(s)).Msg("drain_timeout is over: the remaining sessions are ended")
 	}
 	return how
+}
+
+// DrainBegan implements survey.Process.
+func (s *Fencepost) DrainBegan() (at time.Time, linger time.Duration) {
+	if began := s.drainBegan.Load(); began != nil {
+		return *began, s.Config().Fencepost.DrainGrace + s.lingerLimit()
+	}
+	return time.Time{}, 0
 }
 
 // awaitClients waits until every client but those of the console is gone, the step is over, or another order to end comes. It returns

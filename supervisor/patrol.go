@@ -11,12 +11,16 @@ import (
 	"fencepost/internal/auth"
 	"fencepost/internal/config"
 	"fencepost/internal/guard"
+	"fencepost/internal/logfaults"
 )
 
 // This file gives package patrol what it needs of the process.
 
 // Events implements patrol.Process.
 func (s *Fencepost) Events() uint64 { return s.sentErrors.Added() + s.changes.Load() }
+
+// Faults implements survey.Process.
+func (s *Fencepost) Faults() []logfaults.Fault { return s.parts.Faults.Recent() }
 
 // LoginTrials implements survey.Process.
 func (s *Fencepost) LoginTrials() *survey.LoginTrials { return s.loginTrials }

@@ -33,6 +33,7 @@ import (
 	"fencepost/internal/catalog/watch"
 	"fencepost/internal/config"
 	"fencepost/internal/eventloop"
+	"fencepost/internal/logfaults"
 	"fencepost/internal/queries"
 	"fencepost/internal/senterrors"
 	"fencepost/internal/standstill"
@@ -514,3 +515,7 @@ var errBadFile = errors.New("fencepost.toml: pool_mode = \"x\": must be one of s
 func (p *process) Names() map[string]survey.Name {
 	return map[string]survey.Name{"db.example": {Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}}
 }
+
+func (*process) Faults() []logfaults.Fault { return nil }
+
+func (*process) DrainBegan() (time.Time, time.Duration) { return time.Time{}, 0 }

@@ -54,14 +54,19 @@ func (d Difference) Setting() string {
 	return d.Key[strings.LastIndexByte(d.Key, '.')+1:]
 }
 
-// IsLocal reports whether a key is that of a size or of users. Members may differ in these on purpose, so that is no problem in itself.
+// mustAgree are the settings of [fencepost] that decide where a client's statements go and how they behave.
+var mustAgree = []string{"pool_mode", "reads", "auth_type", "client_tls_sslmode", "server_tls_sslmode", "session_isolation",
+	"failover_enabled", "failover_replay_session_state", "failover_replay_transactions", "resolve_commits",
+	"query_wait_timeout", "query_timeout", "idle_transaction_timeout", "transaction_timeout", "client_idle_timeout"}
+
+// IsLocal reports whether members may differ in a key on purpose. It is compared only to explain why one member fails alone.
 func IsLocal(key string) bool {
 	section, setting, _ := strings.Cut(key, ".")
 	switch section {
 	case "fencepost":
-		return setting == "default_pool_size" || strings.HasPrefix(setting, "max_")
+		return !slices.Contains(mustAgree, setting)
 	case Databases:
-		return strings.HasSuffix(setting, ".pool_size")
+		return strings.HasSuffix(setting, ".pool_size") || strings.Contains(setting, ".max_db_")
 	}
 	return section == Users
 }
@@ -76,7 +81,7 @@ func (d Difference) HasSettled(now time.Time) bool { return now.Sub(d.Since) >= 
 
 // Compare returns the differences, sorted by key. earlier is its last result.
 func Compare(now time.Time, members []Member, earlier []Difference) (found []Difference) {
-	byKey := tabulate(members)
+	byKey := tabulate(expandWildcards(members))
 	for _, key := range slices.Sorted(maps.Keys(byKey)) {
 		if len(byKey[key]) < 2 {
 			continue

@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/internal/config"
+	"fencepost/internal/logfaults"
 	"fencepost/internal/safetext"
 )
 
@@ -19,6 +20,7 @@ type sink struct {
 	to     io.Writer                    // nil for syslog
 	syslog func(line, formatted []byte) // nil for a file
 	all    []byte                       // of the present Write
+	faults *logfaults.Log
 }
 
 // newSinks returns a sink for each destination. Each needs a queue of its own, so that one that stalls does not hold up the others.
@@ -58,7 +60,7 @@ func newFormat(f *config.Fencepost, out *logFile) func(line []byte) []byte {
 // maxKeptLogBytes bounds the buffer that a sink keeps after a burst of lines.
 const maxKeptLogBytes = 256 << 10
 
-// Write always reports success, because there is nowhere to report a failure.
+// Write always reports success. A failure goes to the status page.
 func (s *sink) Write(lines []byte) (int, error) {
 	s.all = s.all[:0]
 	for line := range bytes.Lines(lines) {
@@ -71,7 +73,9 @@ func (s *sink) Write(lines []byte) (int, error) {
 		}
 	}
 	if s.to != nil {
-		_, _ = s.to.Write(s.all)
+		if _, err := s.to.Write(s.all); err != nil {
+			s.faults.Add("the log cannot be written", err.Error())
+		}
 	}
 	if cap(s.all) > maxKeptLogBytes {
 		s.all = nil

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/signal"
 	"slices"
@@ -21,6 +22,7 @@ import (
 	"fencepost/internal/config"
 	"fencepost/internal/config/pgbouncer"
 	"fencepost/internal/guard"
+	"fencepost/internal/logfaults"
 	"fencepost/supervisor"
 )
 
@@ -93,7 +95,8 @@ func serve(c *cobra.Command, o options) error {
 	if err != nil {
 		return err
 	}
-	log, flush := newLogger(f, file, o)
+	faults := &logfaults.Log{}
+	log, flush := newLogger(f, file, faults, o)
 	defer waitForLog(flush)
 	inherited, err := inherit(f, o.reboot, log)
 	if err != nil && o.reboot && cfg.Fleet != nil {
@@ -109,7 +112,7 @@ func serve(c *cobra.Command, o options) error {
 	defer removePidfile(f.Pidfile)
 	signals := make(chan os.Signal, 8)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2)
-	s, err := supervisor.StartWith(cfg, version, log, supervisor.Parts{Inherited: inherited, Linger: o.linger, Superseded: leaveSystemd})
+	s, err := supervisor.StartWith(cfg, version, log, supervisor.Parts{Faults: faults, Inherited: inherited, Linger: o.linger, Superseded: leaveSystemd})
 	if err != nil {
 		if o.reboot && errors.Is(err, supervisor.ErrFleetBind) {
 			err = errors.Join(err, errRebootOfMember)
@@ -189,13 +192,14 @@ func obey(s *supervisor.Fencepost, signals <-chan os.Signal, reopen func(), log 
 }
 
 // newLogger writes to out: colours only to a terminal, durations with their unit.
-func newLogger(f *config.Fencepost, out *logFile, o options) (zerolog.Logger, func()) {
+func newLogger(f *config.Fencepost, out *logFile, faults *logfaults.Log, o options) (zerolog.Logger, func()) {
 	newQueue := supervisor.NewLogQueue
 	if f.LogWait {
 		newQueue = supervisor.NewPromptLogQueue
 	}
 	var queues logQueues
 	for _, sink := range newSinks(f, out, o) {
+		sink.faults = faults
 		queues = append(queues, newQueue(sink))
 	}
 	supervisor.SetLogLevel(f.LogLevel)
@@ -204,7 +208,7 @@ func newLogger(f *config.Fencepost, out *logFile, o options) (zerolog.Logger, fu
 	}
 	zerolog.DurationFieldFormat = zerolog.DurationFormatString
 	zerolog.TimeFieldFormat = logTimeLayout
-	return zerolog.New(queues).Hook(zerolog.HookFunc(stamp)), queues.close
+	return zerolog.New(io.MultiWriter(faults, queues)).Hook(zerolog.HookFunc(stamp)), queues.close
 }
 
 func stamp(line *zerolog.Event, _ zerolog.Level, _ string) {

@@ -19,7 +19,7 @@ func TestLogInAFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer out.file.Close()
-		log, flush := newLogger(&config.Fencepost{LogFormat: format, LogLevel: "info"}, out, options{})
+		log, flush := newLogger(&config.Fencepost{LogFormat: format, LogLevel: "info"}, out, nil, options{})
 		log.Error().Dur("for", 90*time.Second).Msg("text")
 		flush()
 		b, err := os.ReadFile(path)

@@ -8,21 +8,24 @@ import (
 	"strings"
 )
 
-// These settings decide where a client's statements go and how they behave, so they should not depend on which member it reaches. The
-// others may suit each machine: addresses, paths, sizes and logging. Secrets and SQL must not be listed, because the values travel.
+// The members of a fleet compare these settings. Secrets and SQL must not be listed, because the values travel.
 var (
-	alikeInFencepost = []string{"pool_mode", "reads", "auth_type", "client_tls_sslmode", "server_tls_sslmode", "session_isolation",
-		"failover_enabled", "failover_replay_session_state", "failover_replay_transactions", "resolve_commits",
-		"query_wait_timeout", "query_timeout", "idle_transaction_timeout", "transaction_timeout", "client_idle_timeout"}
 	alikeInShard = []string{"system_identifier", "evidence_ttl", "on_two_writers", "on_promotion", "failover_policy", "source_policy",
 		"max_lag_time", "max_lag_bytes", "server_tls_sslmode"}
-	alikeInDatabase = []string{"shard", "user", "target", "fence", "pool_mode", "reads", "timezone"}
+	alikeInDatabase = []string{"shard", "user", "target", "fence", "pool_mode", "reads", "timezone", "max_db_connections", "max_db_client_connections"}
 	alikeInFleet    = []string{"isolated", "fleet_max_db_connections", "fleet_max_server_connections"}
 )
 
-// localLimits may suit each machine. They are compared only to explain why one member fails alone; drift.IsLocal must know them.
-var localLimits = []string{"default_pool_size", "max_client_conn", "max_server_connections", "max_db_connections", "max_user_connections",
-	"max_db_client_connections", "max_user_client_connections"}
+// isCompared selects all of [fencepost] but free text, which can be secret, and what only identifies a member or concerns its log.
+func isCompared(key string, value any) bool {
+	switch value.(type) {
+	case string, []string, Secret:
+		return slices.Contains([]string{"proxy_protocol_networks", "ignore_startup_parameters", "track_extra_parameters",
+			"client_tls_protocols", "server_tls_protocols"}, key)
+	}
+	isAboutLog := strings.HasPrefix(key, "log_") || strings.HasPrefix(key, "syslog")
+	return !isAboutLog && key != "listen_port" && key != "peer_id"
+}
 
 // Alike returns the settings that the members of a fleet compare, under keys such as "shards.main.on_promotion". The keys
 // "shards", "databases" and "users" have the names of those sections, one on each line. It needs a fleet.
@@ -38,8 +41,11 @@ func (c *Config) Alike() map[string]string {
 			}
 		}
 	}
-	add("fencepost", &c.Fencepost, fencepostSettings, alikeInFencepost)
-	add("fencepost", &c.Fencepost, fencepostSettings, localLimits)
+	for _, s := range fencepostSettings {
+		if value := reflect.ValueOf(&c.Fencepost).Elem().Field(s.index).Interface(); isCompared(s.key, value) {
+			all["fencepost."+s.key] = formatValue(value)
+		}
+	}
 	if !c.looksUp() { // Otherwise a user need not be listed.
 		all["users"] = strings.Join(sortedKeys(c.Users), "\n")
 	}

@@ -105,3 +105,23 @@ func Condition(code, message string) (name, remedy string) {
 	}
 	return "SQLSTATE class " + code[:2], readServerLog
 }
+
+// Rarity is the least number of successes that a healthy statement has for each such error. It is 0 for the errors that applications
+// provoke on purpose, and for those that drivers retry after a migration.
+func Rarity(code, message string) int32 {
+	const sometimes, hardlyEver = 10, 100
+	if strings.Contains(message, "conflict with recovery") || strings.Contains(message, " timeout") {
+		return hardlyEver
+	}
+	switch code {
+	case "23505", "0A000", "P0001", QueryCanceled, LockNotAvailable, AdminShutdown:
+		return 0
+	case SerializationFailure:
+		return sometimes
+	}
+	switch code[:min(len(code), 2)] {
+	case "22", "23", "P0":
+		return sometimes
+	}
+	return hardlyEver
+}

@@ -3,6 +3,7 @@ package pgerr_test
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
 
@@ -12,6 +13,7 @@ import (
 	"fencepost/actors/admin/survey"
 	"fencepost/cluster/readiness"
 	"fencepost/internal/config"
+	"fencepost/internal/logfaults"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/senterrors"
 	"fencepost/internal/standstill"
@@ -72,3 +74,7 @@ func TestEveryErrorChangesTheHeadline(t *testing.T) {
 func (*quietProcess) Pauses() []survey.Pause { return nil }
 
 func (*quietProcess) LoginTrials() *survey.LoginTrials { return nil }
+
+func (*quietProcess) Faults() []logfaults.Fault { return nil }
+
+func (*quietProcess) DrainBegan() (time.Time, time.Duration) { return time.Time{}, 0 }

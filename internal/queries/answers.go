@@ -145,20 +145,27 @@ func (l *Follower) failed(first step, syntax bool) {
 	l.deaf = l.deaf || l.head == len(l.open)
 }
 
-// lastingFailure is after how many errors in a row a statement is taken to be broken. Fewer can be chance, as with serialization failures.
-const lastingFailure = 10
+const (
+	// lastingFailure is after how many errors in a row a statement is taken to be broken.
+	lastingFailure = 10
+	// notableDebt is the shape.failureDebt from which it is, although it often works.
+	notableDebt = 300
+)
 
-// BrokenStatement is one that has failed many times in a row, with its last error.
+// BrokenStatement is one that has failed many times in a row, or in a notable share of its calls. It has the last error.
 type BrokenStatement struct{ Shape, Code, Message string }
 
 func (l *Follower) noteFailure(s *shape, a *conversation.Answer) {
 	if s == nil || s.id == 0 {
 		return
 	}
-	s.failuresInARow++
-	if s.failuresInARow >= lastingFailure {
-		fields := a.ErrorFields()
-		l.broken = &BrokenStatement{Shape: s.text, Code: string(fields.Code), Message: string(fields.Message)}
+	fields := a.ErrorFields()
+	code, message := string(fields.Code), string(fields.Message)
+	weight := pgerr.Rarity(code, message)
+	s.failuresInARow = min(s.failuresInARow+1, lastingFailure)
+	s.failureDebt = min(s.failureDebt+weight, 2*notableDebt)
+	if s.failuresInARow == lastingFailure || weight > 0 && s.failureDebt >= notableDebt {
+		l.broken = &BrokenStatement{Shape: s.text, Code: code, Message: message}
 	}
 }
 
@@ -188,6 +195,7 @@ func (l *Follower) note(s *shape, calls, errors uint32) {
 	l.transaction.note(s, calls > 0)
 	if calls > 0 {
 		s.failuresInARow = 0
+		s.failureDebt = max(s.failureDebt-1, 0)
 	}
 	t := l.table
 	if n := len(t.answered); n > 0 && t.answered[n-1].shape == s {

@@ -63,7 +63,9 @@ type shape struct {
 	isBoundary bool // it begins or ends a transaction
 	listed     bool
 	// failuresInARow counts the errors since its last success.
-	failuresInARow int
+	failuresInARow int32
+	// failureDebt grows by the pgerr.Rarity of each error, and shrinks by one with each success.
+	failureDebt int32
 
 	total, unnamed Counts // unnamed: of applications that were dropped
 	applications   []application

@@ -85,16 +85,18 @@ func (l *Log) Add(to Recipient, e *pgerr.Error) {
 }
 
 // CountFailed counts a server's error for a statement. Every one counts, because only later ones show that a statement keeps failing.
-func (l *Log) CountFailed(to Recipient, code string) {
-	if l != nil && pgerr.ValidCode(code) {
-		l.count(to, code)
+// It returns how many the pool has had with this code in the last Window.
+func (l *Log) CountFailed(to Recipient, code string) int {
+	if l == nil || !pgerr.ValidCode(code) {
+		return 0
 	}
+	return l.count(to, code)
 }
 
-func (l *Log) count(to Recipient, kind string) {
+func (l *Log) count(to Recipient, kind string) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.totals.add(to, kind, time.Now())
+	return l.totals.add(to, kind, time.Now())
 }
 
 // AddBroken notes a server's error for a statement that keeps failing. It is a routine error, because it may be the application's fault.

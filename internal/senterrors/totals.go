@@ -29,6 +29,13 @@ func (p *perSecond) advance(second int64) {
 	p.latest = second
 }
 
+func (p *perSecond) sum() (total int) {
+	for _, n := range p.counts {
+		total += int(n)
+	}
+	return total
+}
+
 // totals counts errors, also those of which no entry is kept. It has at most Capacity classes.
 type totals struct {
 	began   time.Time
@@ -40,7 +47,8 @@ type totals struct {
 
 func (t *totals) second(now time.Time) int64 { return int64(now.Sub(t.began) / time.Second) }
 
-func (t *totals) add(to Recipient, kind string, now time.Time) {
+// add returns the new total of the class.
+func (t *totals) add(to Recipient, kind string, now time.Time) int {
 	if t.byClass == nil {
 		t.began, t.byClass = now, map[Class]*perSecond{}
 	}
@@ -56,7 +64,7 @@ func (t *totals) add(to Recipient, kind string, now time.Time) {
 	p := t.byClass[class]
 	if p == nil && len(t.byClass) == Capacity {
 		t.dropped = now
-		return
+		return 0
 	}
 	if p == nil {
 		p = &perSecond{}
@@ -64,16 +72,14 @@ func (t *totals) add(to Recipient, kind string, now time.Time) {
 	}
 	p.advance(second)
 	p.counts[second%windowSeconds]++
+	return p.sum()
 }
 
 func (t *totals) recent(now time.Time) (all []Total) {
 	for class, p := range t.byClass {
 		window := *p
 		window.advance(t.second(now))
-		total := Total{Class: class}
-		for _, n := range window.counts {
-			total.Count += int(n)
-		}
+		total := Total{Class: class, Count: window.sum()}
 		if total.Count > 0 {
 			all = append(all, total)
 		}

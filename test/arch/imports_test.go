@@ -26,7 +26,7 @@ var order = [][]string{
 	{"internal/seldom"},
 	{"internal/guard"},
 	{"internal/cacheline", "internal/mono", "internal/dns", "internal/safetext", "internal/textfile", "internal/pgerr", "internal/ownsql", "internal/share"},
-	{"internal/wire", "internal/role", "internal/auth/hba", "internal/auth/pam", "internal/senterrors"},
+	{"internal/wire", "internal/role", "internal/auth/hba", "internal/auth/pam", "internal/senterrors", "internal/logfaults"},
 	{"internal/sqltext", "internal/conversation"},
 	{"internal/room", "internal/state", "internal/tlsconf"},
 	{"internal/catalog", "internal/config", "internal/metrics"},

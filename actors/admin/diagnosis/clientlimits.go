@@ -26,9 +26,11 @@ func (f *Finding) explainClientLimit(l *survey.ClientLimit) {
 	if g.Address.IsValid() {
 		f.Statements = append(f.Statements, fmt.Sprintf("One of these clients connects from %s.", g.Address))
 	}
+	f.lacksRoom = true
 	var state, step string
 	switch {
 	case 2*g.Clients <= l.Clients:
+		f.isOrdinaryLoad = true
 		return
 	case 2*g.Idle > g.Clients:
 		state = "idle"
@@ -41,6 +43,7 @@ func (f *Finding) explainClientLimit(l *survey.ClientLimit) {
 		state = "not logged in"
 		step = "Find the source of the unfinished logins with SHOW CLIENTS. A lower client_login_timeout closes them sooner."
 	case g.Clients == l.Clients: // The only application uses its connections, so the limit may well be too low.
+		f.isOrdinaryLoad = true
 		return
 	default:
 		state = "in use"

@@ -106,13 +106,14 @@ func (all *findings) compareLogins(s *survey.Survey, others []member) {
 		working := slices.DeleteFunc(slices.Clone(trial.WorksAt), func(name string) bool {
 			return slices.ContainsFunc(others, func(m member) bool { return m.name == name && m.has(f) })
 		})
+		shortage := f.shortageOfSockets(s)
 		switch {
 		case len(working) > 0 && trial.Fault == survey.FaultOfTLS && differInTLSMode(s.Fleet):
 			f.fact("The login works from %s, but the members differ in server_tls_sslmode, so the certificate may not be checked there.", listNames(working))
 		case len(working) > 0:
 			f.blameMember(sh, trial.Fault, fmt.Sprintf("The same login was tried from %s, and works there.", listNames(working)))
-		case s.Fleet != nil && strings.Contains(f.loginError, outOfFiles): // Such a member cannot ask for a trial.
-			f.blameMember(sh, survey.FaultOfFiles, "It has no file descriptor left for a connection.")
+		case s.Fleet != nil && shortage != "":
+			f.blameMember(sh, shortage, "Its operating system refuses to open a connection.")
 		case len(trial.FailsAt) > 0 && f.login.Database == "": // For a pool, the others may merely lack a client's password.
 			f.fact("A new login fails from %s too, so the cause is not at this member alone. Connections that are already open can still work, "+
 				"so do not restart the other members.", listNames(trial.FailsAt))
@@ -184,12 +185,13 @@ func (all *findings) dropRepeats() {
 // localCause is what can be wrong at one member alone. In step, {user} stands for the user whose login fails.
 type localCause struct{ name, step string }
 
-const outOfFiles = "too many open files"
-
 var localCauses = map[survey.LoginFault]localCause{
 	"": {"its settings or its machine", "Read the error and the server's log. Compare the settings of this member with those on a member that works."},
 	survey.FaultOfFiles: {"it is out of file descriptors",
 		"Raise the limit of open files of this member (LimitNOFILE under systemd, or ulimit -n), or lower its max_client_conn."},
+	survey.FaultOfPorts: {"it is out of local ports",
+		"On this machine, find what uses up the ports with ss -s and ss -tanp, and stop it or widen net.ipv4.ip_local_port_range. " +
+			"If most are in TIME-WAIT, look for a program that keeps reconnecting, or for a short server_lifetime."},
 	survey.FaultOfHBA: {"pg_hba.conf does not admit it",
 		"Compare the address, user and encryption in the error with the line of pg_hba.conf that admits the other members. " +
 			"Correct the settings of this member, or add such a line for its address and reload PostgreSQL."},

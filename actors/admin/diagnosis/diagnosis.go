@@ -51,6 +51,7 @@ func checkMember(s *survey.Survey, others []member) findings {
 	found.checkFleet(s.Fleet, s.At)
 	if s.Fleet != nil {
 		found.checkJoining(s.Fleet)
+		found.checkAbsences(s.Fleet)
 		found.checkCrashes(s.Fleet, s.At)
 		found.checkSettings(s.Fleet, s.At)
 	}
@@ -65,6 +66,8 @@ func checkMember(s *survey.Survey, others []member) findings {
 		found.blameSlowPrimary(shard)
 	}
 	found.noteMembers(s)
+	found.checkDrain(s)
+	found.checkLog(s)
 	found.checkErrors(s)
 	found.explainClientLimits(s.ClientLimits)
 	found.checkPaths(s, others)
@@ -74,6 +77,8 @@ func checkMember(s *survey.Survey, others []member) findings {
 	found.shareServerLimits(s.Fleet)
 	found.excuseStart(s)
 	found.blameSettings(s.Fleet, others)
+	found.blameStandbys()
+	found.compareLoad(s, others)
 	found.blameRefusedReload(s)
 	found.sort()
 	found.dropRepeats()

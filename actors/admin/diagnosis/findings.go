@@ -39,6 +39,10 @@ type Finding struct {
 	queue      lane.PoolKey
 	// blamesPoolSize is set if nothing was found against the holders of that pool.
 	blamesPoolSize bool
+	// lacksRoom is set if a pool or a limit of this member is used up, and isOrdinaryLoad if no client is at fault for that.
+	lacksRoom, isOrdinaryLoad bool
+	// stopsReads is set if this is why a standby gets no reads.
+	stopsReads bool
 	// failover is set if the finding is about one. It explains the errors of that time.
 	failover *story.Story
 	// isShutdown is set if this is why clients are told to connect elsewhere.

@@ -53,5 +53,5 @@ func (f *Finding) fitsSetting(d drift.Difference, own string) bool {
 	}
 	isSuspect := slices.ContainsFunc(f.suspects, func(s suspect) bool { return s.key == d.Key })
 	statementsFail := f.Urgency == RepeatedErrors && f.Shard != "" // Many settings can make a statement fail.
-	return isSuspect || statementsFail
+	return isSuspect || statementsFail && !drift.IsLocal(d.Key)
 }

@@ -100,6 +100,7 @@ func (all *findings) blameSlowPrimary(d *survey.Shard) {
 		}
 		f.Facts = slices.Insert(f.Facts, 0, "The primary "+d.Row.View.Elected+" needed "+prose.Duration(took)+
 			" to answer a trivial query. Check the network to it and its load before you blame the application.")
+		f.isOrdinaryLoad = false
 		if f.blamesPoolSize {
 			f.Headline = "Clients of database " + f.queue.Database + " wait because the primary answers slowly"
 		}
@@ -127,6 +128,8 @@ func (all *findings) addFullPool(p *survey.Pool, c *Crowd) {
 	f.Subject = AboutHolders
 	f.blamesPoolSize = c.cause == tooSmall
 	if f.blamesPoolSize || c.cause == slow || c.cause == lengthy { // Locks and idle transactions fill a pool of any size.
+		f.lacksRoom = true
+		f.isOrdinaryLoad = c.isOrdinaryLoad()
 		f.suspects = suspectsOfQueue(p)
 	}
 	if p.Spec.Session && c.root == nil {

@@ -17,7 +17,9 @@ import (
 // risks say what a difference can cause, for the settings whose names do not.
 var risks = map[string]string{
 	"on_promotion": `A member with "follow" moves to any server that is promoted, even by mistake, and the others then follow it. So "hold" protects only if all have it.`,
-	"hosts":        "A member cannot follow a failover to a server that it does not list, and may write to a server that the others do not use.",
+	"dbname": "Clients that ask for the same database read and write different ones, depending on which member they reach. " +
+		"After the repair, look for rows that were written to the wrong one.",
+	"hosts": "A member cannot follow a failover to a server that it does not list, and may write to a server that the others do not use.",
 }
 
 // checkSettings adds one finding for all differences, since they usually have one cause. The most dangerous one has the headline.

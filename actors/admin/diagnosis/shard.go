@@ -67,6 +67,9 @@ func (all *findings) checkShard(described *survey.Shard, s *survey.Survey) {
 			before = len(*all)
 			d.silentHost(&d.Hosts[i])
 			blameHost((*all)[before:], d.Name, &d.Hosts[i])
+			for _, f := range (*all)[before:] {
+				f.stopsReads = !d.Hosts[i].Elected
+			}
 		}
 	}
 }
@@ -242,7 +245,9 @@ func (d shardDiagnosis) doubt() {
 // remainingHints reports a standby that is left behind, and the hint of SHOW SHARDS unless a finding has it already.
 func (d shardDiagnosis) remainingHints() {
 	if hint := standbyHint(d.Row); hint != "" {
-		d.add(Degraded, "has a standby that is left behind").step("%s", hint)
+		f := d.add(Degraded, "has a standby that is left behind")
+		f.stopsReads = true
+		f.step("%s", hint)
 	}
 	hint := d.hint()
 	isTold := slices.ContainsFunc(*d.found, func(f *Finding) bool { return f.Shard == d.Name && slices.Contains(f.Steps, hint) })
@@ -295,5 +300,6 @@ func (d shardDiagnosis) farBehind(h *shard.HostRow) {
 		f.step(`To stop these reads, give the shard a limit in Fencepost's settings, such as max_lag_time = "10s", and run RELOAD;`)
 	} else {
 		f.fact("It gets no reads.")
+		f.stopsReads = true
 	}
 }

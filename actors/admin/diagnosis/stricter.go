@@ -33,7 +33,7 @@ func suspectsOfError(e *senterrors.Entry) (suspects []suspect) {
 	case e.Shard == "" && e.Code == pgerr.InvalidCatalogName:
 		return []suspect{{key: drift.Databases + "." + e.Database}}
 	}
-	for _, name := range settingName.FindAllString(e.Advice, -1) {
+	for _, name := range settingName.FindAllString(e.Advice+" "+e.Message, -1) {
 		suspects = append(suspects, suspect{key: "fencepost." + name})
 	}
 	return suspects

@@ -8,7 +8,6 @@ import (
 
 	"fencepost/actors/admin/prose"
 	"fencepost/actors/admin/survey"
-	"fencepost/actors/lane"
 	"fencepost/cluster"
 	"fencepost/internal/safetext"
 )
@@ -58,6 +57,33 @@ func (all *findings) checkCrashes(d *cluster.Description, now time.Time) {
 // isAboutCrashes reports whether the members that have the finding are only witnesses. It travels because a new run knows of no crash.
 func (f *Finding) isAboutCrashes() bool { return strings.HasPrefix(f.Kind, crashesKind) }
 
+// checkAbsences takes over the finding about a missing member, which would come and go with it.
+func (all *findings) checkAbsences(d *cluster.Description) {
+	var unsteady []string
+	isOtherMissing := d.Unknown > 0
+	for i := range d.Members {
+		m := &d.Members[i]
+		if m.Absences > 1 && m.State != cluster.Left {
+			unsteady = append(unsteady, m.Member)
+		} else if m.State == cluster.Dead {
+			isOtherMissing = true
+		}
+	}
+	if unsteady == nil || 2*len(unsteady) > len(d.Members) { // If most seem to come and go, the fault is at this member.
+		return
+	}
+	if !isOtherMissing {
+		*all = slices.DeleteFunc(*all, func(f *Finding) bool { return isAboutMissing(f) && f.Urgency != CutOff })
+	}
+	who := listNames(unsteady)
+	f := all.add(ClientsWait, AboutFleet, "", "The fleet keeps losing contact with "+who+": it is short of CPU or memory, or its network is unsteady")
+	f.isSeenByAll = true
+	f.fact("The same process has fallen silent, returned and fallen silent again, so it has not crashed. Do not DISMISS it.")
+	f.step(`Take %s out of the load balancer. If its log says "the process stood still", check its machine for CPU throttling, `+
+		"other busy processes and swapping. Otherwise check the network to its fleet port for TCP and UDP.", who)
+	f.step("Put off planned switchovers until it is steady.")
+}
+
 // checkStalls runs after the checks of pools and errors.
 func (all *findings) checkStalls(s *survey.Survey) {
 	var count int
@@ -85,22 +111,5 @@ func (all *findings) checkStalls(s *survey.Survey) {
 func (f *Finding) adviseToMoveClients(s *survey.Survey) {
 	if hasStandIn(s.Fleet) {
 		f.step("If the other members are not affected, take this member out of the load balancer meanwhile.")
-	}
-}
-
-const causeComesFirst = "This may only follow from the trouble with this member's network or machine. Take the next steps only if it outlasts that."
-
-// putBeforeSymptoms ranks a cause before the queues and errors of its shard, or of the whole process, by counting their clients as its own.
-func (all *findings) putBeforeSymptoms(cause *Finding) {
-	cause.Urgency = ClientsWait
-	for _, f := range *all {
-		isInScope := cause.Shard == "" || cause.Shard == f.Shard
-		if f == cause || !isInScope {
-			continue
-		}
-		cause.clients += f.clients + 1
-		if f.queue != (lane.PoolKey{}) && !slices.Contains(f.Steps, causeComesFirst) {
-			f.Steps = slices.Insert(f.Steps, 0, causeComesFirst)
-		}
 	}
 }

@@ -65,7 +65,7 @@ func (p *Patrol) Round() {
 	waits := p.glance()
 	events, views := p.ops.Events(), p.currentViews()
 	checksLocks := p.pileUps.isDue(p.round, waits.SlowStatements) || p.found.BlamesHolders()
-	hasChanged := events != p.events || !slices.Equal(views, p.views)
+	hasChanged := events != p.events || !slices.Equal(views, p.views) || p.ops.Draining()
 	hasSigns := hasChanged || waits.HasQueue || checksLocks
 
 	pause := calmRounds

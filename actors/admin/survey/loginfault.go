@@ -22,6 +22,7 @@ type LoginFault string
 // The faults. The empty one stands for all others.
 const (
 	FaultOfFiles    LoginFault = "files"
+	FaultOfPorts    LoginFault = "ports"
 	FaultOfDNS      LoginFault = "DNS"
 	FaultOfNetwork  LoginFault = "network"
 	FaultOfTLS      LoginFault = "TLS"
@@ -39,6 +40,8 @@ func faultOf(err error) LoginFault {
 	switch cause := monitor.CauseOf(err, time.Now()); {
 	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE):
 		return FaultOfFiles
+	case errors.Is(err, syscall.EADDRNOTAVAIL):
+		return FaultOfPorts
 	case errors.As(err, new(*auth.UnavailableError)):
 		return FaultOfCommand
 	case auth.IsPasswordRefused(err), lacksCredentials:

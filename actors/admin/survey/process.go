@@ -12,6 +12,7 @@ import (
 	"fencepost/internal/auth/tokens"
 	"fencepost/internal/catalog/watch"
 	"fencepost/internal/config"
+	"fencepost/internal/logfaults"
 	"fencepost/internal/senterrors"
 	"fencepost/internal/standstill"
 	"fencepost/internal/tlsconf"
@@ -32,6 +33,10 @@ type Process interface {
 	ServerConnections(database string) int
 	// Draining reports whether the process was ordered to end. New clients are refused, or will be after drain_grace.
 	Draining() bool
+	// DrainBegan is when the process was ordered to end, or zero. drain_timeout begins after linger at the latest.
+	DrainBegan() (at time.Time, linger time.Duration)
+	// Faults are those that the process has logged lately; a copy.
+	Faults() []logfaults.Fault
 	// Pauses are those in force, by database.
 	Pauses() []Pause
 	// Readiness says which clients this member sends to others, because it has lost a primary.

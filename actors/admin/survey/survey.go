@@ -14,6 +14,7 @@ import (
 	"fencepost/cluster/readiness"
 	"fencepost/internal/config"
 	"fencepost/internal/guard"
+	"fencepost/internal/logfaults"
 	"fencepost/internal/senterrors"
 	"fencepost/internal/standstill"
 )
@@ -29,6 +30,9 @@ type Survey struct {
 	LoopsError string
 	// Delays are the last times that the process did not run, the oldest first.
 	Delays []standstill.Delay
+	Faults []logfaults.Fault
+	// Drain is nil unless a shutdown has waited for its last clients for SlowDrain.
+	Drain *Drain
 
 	// RefusedFiles says why changed files are not in force. NeedRestart has the changed keys that only a new process applies.
 	RefusedFiles []config.Refusal
@@ -102,6 +106,8 @@ func take(ctx context.Context, ops Process, wantsHolders bool) *Survey {
 	s.Errors = ops.SentErrors()
 	s.addClientLimits(ctx, ops)
 	s.Delays = ops.Delays()
+	s.Faults = ops.Faults()
+	s.addDrain(ctx, ops)
 	return s
 }
 

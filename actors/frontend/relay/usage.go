@@ -68,10 +68,16 @@ func (l *Lease) CountAnswer(answers conversation.Answers, seen *backend.Seen) {
 	}
 }
 
+// manySyntaxErrors is more than a person makes in a minute.
+const manySyntaxErrors = 30
+
 func (l *Lease) countError(a *conversation.Answer) {
 	fields := a.ErrorFields()
 	code := string(fields.Code)
-	l.Deps.Errors.CountFailed(l.Recipient(), code)
+	count := l.Deps.Errors.CountFailed(l.Recipient(), code)
+	if code == pgerr.SyntaxError && count >= manySyntaxErrors { // Such a statement has no shape, since its values cannot be told from the rest.
+		l.Deps.Errors.AddBroken(l.Recipient(), l.Backend.Origin(code), "a statement that only the server's log has", "syntax error")
+	}
 	if string(fields.Severity) == pgerr.SeverityFatal {
 		l.Deps.Errors.AddEnded(l.Recipient(), l.Backend.Origin(code), string(fields.Message))
 	}
