@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"fencepost/internal/pgerr"
 	"fencepost/internal/safetext"
 	"fencepost/internal/seldom"
 )
@@ -51,6 +52,7 @@ func Lacking(text string) Resource {
 	if strings.Contains(text, "[::1]") { // Without IPv6, this address of localhost gives EADDRNOTAVAIL too.
 		return ""
 	}
+	text = strings.TrimSuffix(text, " (SQLSTATE "+pgerr.CannotConnectNow+")") // A pool wraps its failed logins so.
 	for ending, resource := range endings {
 		if strings.HasSuffix(text, ": "+ending) {
 			return resource

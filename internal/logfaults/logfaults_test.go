@@ -8,6 +8,7 @@ import (
 
 func TestOnlyFaultsOfThisProcessAreKept(t *testing.T) {
 	for line, want := range map[string]int{
+		`{"level":"warn","error":"a: connect: cannot assign requested address (SQLSTATE 57P03)"}`:  1,
 		`{"level":"warn","error":"write a.state: no space left on device"}`:                        1,
 		`{"level":"error","error":"open a.state: permission denied","count":1}`:                    1,
 		`{"level":"error","message":"reload failed"}`:                                              0,

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"fencepost/actors/admin/survey"
 	"fencepost/actors/lane"
 	"fencepost/internal/pgerr"
 )
@@ -29,6 +30,25 @@ func (all *findings) putBeforeSymptoms(cause *Finding) {
 		cause.outrank(f)
 		if f.queue != (lane.PoolKey{}) && !slices.Contains(f.Steps, causeComesFirst) {
 			f.Steps = slices.Insert(f.Steps, 0, causeComesFirst)
+		}
+	}
+}
+
+// putBeforeOwnOutages also ranks a stall before the loss of a primary that works for the others, or that is only being checked again.
+func (all *findings) putBeforeOwnOutages(cause *Finding, s *survey.Survey) {
+	for i := range s.Shards {
+		sh := &s.Shards[i]
+		if sh.Row == nil || needsDecision(sh.Row) {
+			continue
+		}
+		witnesses, _ := primaryOfOthers(s, sh)
+		if witnesses == nil && !strings.Contains(sh.Row.View.Why, "was stalled") {
+			continue
+		}
+		for _, f := range *all {
+			if f.Shard == sh.Name && f.stopsShard {
+				cause.Urgency = min(cause.Urgency, f.Urgency)
+			}
 		}
 	}
 }

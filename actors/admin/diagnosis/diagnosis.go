@@ -69,6 +69,9 @@ func checkMember(s *survey.Survey, others []member) findings {
 	found.checkDrain(s)
 	found.checkLog(s)
 	found.checkErrors(s)
+	for i := range s.Shards {
+		found.checkOutages(&s.Shards[i], s)
+	}
 	found.explainClientLimits(s.ClientLimits)
 	found.checkPaths(s, others)
 	found.checkStalls(s)

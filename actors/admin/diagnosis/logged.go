@@ -53,7 +53,7 @@ func (all *findings) checkLog(s *survey.Survey) {
 // shortageOfSockets returns what this member lacks for the finding's login, or "". Such a member may be unable to ask for a trial.
 func (f *Finding) shortageOfSockets(s *survey.Survey) survey.LoginFault {
 	lacksPorts := func(fault logfaults.Fault) bool {
-		return fault.Lacks == logfaults.Ports && f.login.Database != ""
+		return fault.Lacks == logfaults.Ports && s.At.Sub(fault.At) < stallLasts && f.login.Database != ""
 	}
 	switch {
 	case strings.Contains(f.loginError, "too many open files"):

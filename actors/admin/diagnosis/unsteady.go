@@ -10,9 +10,10 @@ import (
 	"fencepost/actors/admin/survey"
 	"fencepost/cluster"
 	"fencepost/internal/safetext"
+	"fencepost/internal/standstill"
 )
 
-// This file reports members that keep crashing or stalling. Each looks healthy in between, and a single event that is over is no finding.
+// This file reports members and servers that keep failing. Each looks healthy in between, and a single event that is over is no finding.
 
 const (
 	// Two crashes within quickCrashes are a finding, and so are three within slowCrashes.
@@ -84,6 +85,37 @@ func (all *findings) checkAbsences(d *cluster.Description) {
 	f.step("Put off planned switchovers until it is steady.")
 }
 
+// checkOutages reports a primary that is lost and found again repeatedly. It runs after checkErrors.
+func (all *findings) checkOutages(sh *survey.Shard, s *survey.Survey) {
+	var host string
+	count := 0
+	for i := range sh.Stories {
+		outage := &sh.Stories[i]
+		hasReturned := !outage.WasPlanned && outage.To.Host == outage.From.Host
+		isOwnStall := slices.ContainsFunc(s.Delays, func(d standstill.Delay) bool {
+			return d.Length > standstill.Limit && d.At.Sub(outage.Lost).Abs() < d.Length
+		})
+		isRecent := s.At.Sub(outage.Elected) < quickCrashes
+		if hasReturned && isRecent && !isOwnStall {
+			host = outage.To.Host
+			count++
+		}
+	}
+	if count < 2 {
+		return
+	}
+	f := all.add(Degraded, AboutShards, sh.Name, "Shard "+sh.Name+" keeps losing its primary "+host+", which returns each time")
+	f.fact("Writes have stopped %d times in the last %s. SHOW ELECTIONS has the reasons.", count, prose.Duration(quickCrashes))
+	f.step("Read the log of %s for crashed server processes or restarts, and its kernel's log for the OOM killer. "+
+		"If it has kept running, check the network to it. Promote nothing while it runs.", host)
+	for _, symptom := range *all {
+		isCurrentError := symptom.isOfErrors && symptom.Urgency != Past
+		if isCurrentError && happenedIn(&sh.Stories[len(sh.Stories)-1], symptom.example) {
+			f.outrank(symptom)
+		}
+	}
+}
+
 // checkStalls runs after the checks of pools and errors.
 func (all *findings) checkStalls(s *survey.Survey) {
 	var count int
@@ -105,6 +137,7 @@ func (all *findings) checkStalls(s *survey.Survey) {
 	f.adviseToMoveClients(s)
 	if total-longest >= severeStalls {
 		all.putBeforeSymptoms(f)
+		all.putBeforeOwnOutages(f, s)
 	}
 }
 

@@ -83,3 +83,27 @@ func TestRetransmissionsCountOnlyWhileTheServerAnswers(t *testing.T) {
 		}
 	}
 }
+
+func TestMemberThatKeepsFallingSilentHasOneHeadline(t *testing.T) {
+	t.Parallel()
+	s := fleetSeenBy(1, 3, nil)
+	s.Fleet.Members[1].Absences = 1
+	has(t, headlinesOf(s), "!m02")
+	s.Fleet.Members[1].Absences = 2
+	for _, state := range []cluster.State{cluster.Alive, cluster.Dead} {
+		s.Fleet.Members[1].State = state
+		has(t, headlinesOf(s), "keeps losing contact with m02", "!no answer")
+	}
+}
+
+func TestStallComesBeforeTheOutageThatItCauses(t *testing.T) {
+	t.Parallel()
+	for why, want := range map[string]string{"this process was stalled for 8s": "keeps stalling", "it refuses connections": "no primary"} {
+		s := &survey.Survey{At: time.Now(), Shards: make([]survey.Shard, 1)}
+		s.Delays = []standstill.Delay{{At: s.At, Length: 8 * time.Second}, {At: s.At, Length: 8 * time.Second}}
+		s.Shards[0].Name = "main"
+		s.Shards[0].Row = &shard.Row{Name: "main"}
+		s.Shards[0].Row.View.Why = why
+		has(t, Diagnose(s).Headline(), want)
+	}
+}
