@@ -12,7 +12,7 @@ const (
 	calmPercent = 50
 	// Clients that connect for each transaction leave garbage, and a small heap would be collected every two hundred logins. From churn
 	// departures in a second on there is churnRoom for it, in bytes. Arrivals alone do not count: garbage between sessions that stay keeps their pages resident.
-	churn     = 100
+	churn     = 10
 	churnRoom = 6 << 20
 )
 

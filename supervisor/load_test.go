@@ -34,3 +34,18 @@ func TestMemoryGoesBackAfterACrowd(t *testing.T) {
 		t.Errorf("at the seconds %s", got)
 	}
 }
+
+func TestSteadyLoginsKeepTheirMemoryUntilTheyEnd(t *testing.T) {
+	t.Parallel()
+	var c crowds
+	var count int64
+	for second := range int64(100) {
+		count += 40 + 20*(second%3)
+		if c.passed(count) {
+			t.Fatalf("memory is returned in second %d", second)
+		}
+	}
+	if !c.passed(count) {
+		t.Error("memory is not returned after the last login")
+	}
+}

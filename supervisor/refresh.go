@@ -57,6 +57,7 @@ func (s *Fencepost) readWatchedFiles() (*config.Config, error) {
 // their garbage for minutes.
 type crowds struct {
 	last, cleared int64 // the count at the last look, and at the last crowd
+	peak          int64 // the most arrivals and departures in one second since the last crowd
 	rest          int   // looks before the next crowd counts
 }
 
@@ -67,10 +68,16 @@ const (
 
 // passed takes the number of arrivals and departures so far, once a second.
 func (c *crowds) passed(count int64) bool {
-	calm := count-c.last < crowd/10
-	if c.last, c.rest = count, max(c.rest-1, 0); !calm || c.rest > 0 || count-c.cleared < crowd {
+	rate := count - c.last
+	c.last = count
+	c.peak = max(c.peak, rate)
+	c.rest = max(c.rest-1, 0)
+	// Clients that keep coming at the same rate would need the memory again at once.
+	isOver := rate < crowd/10 && rate <= c.peak/4
+	if !isOver || c.rest > 0 || count-c.cleared < crowd {
 		return false
 	}
 	c.cleared, c.rest = count, crowdRest
+	c.peak = 0
 	return true
 }
