@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
@@ -13,12 +15,28 @@ import (
 // client sends each request in one write, and waits for the answer before it sends the next. Its methods end the run by package try.
 type client struct {
 	*raw.Conn
+	addr         string
 	transactions int
 }
 
 func connect(ctx context.Context, addr string) *client {
-	login := raw.Login{Addr: addr, User: role, Database: database}
-	return &client{Conn: try.Get(raw.Open(ctx, login, new(raw.Meter)))}
+	c := &client{addr: addr}
+	c.logIn(ctx)
+	return c
+}
+
+func (c *client) logIn(ctx context.Context) {
+	login := raw.Login{Addr: c.addr, User: role, Password: password, Database: database}
+	c.Conn = try.Get(raw.Open(ctx, login, new(raw.Meter)))
+}
+
+// logOut waits until Fencepost has closed the connection, so that the end of this session never shares a turn with the next login.
+func (c *client) logOut() {
+	defer c.Socket.Close()
+	deadline := time.Now().Add(waitLimit)
+	try.To(c.Send(deadline, &pgproto3.Terminate{}))
+	try.To(c.Socket.SetReadDeadline(deadline))
+	try.Get(io.Copy(io.Discard, c.In))
 }
 
 // prepare must be called once before a load is run.
@@ -31,6 +49,10 @@ func (c *client) prepare(l load) {
 func (c *client) run(ctx context.Context, l load, transactions int) {
 	for range transactions {
 		try.To(ctx.Err())
+		if l.reconnects {
+			c.logOut()
+			c.logIn(ctx)
+		}
 		for _, r := range c.nextTransaction(l) {
 			c.send(r)
 		}

@@ -34,6 +34,7 @@ func (l *lab) countInstructions(ctx context.Context) {
 	g := &callgrind{symbols: readSymbols(l.program), file: filepath.Join(l.dir, "dump")}
 	config := underValgrind(l.config("fencepost", l.server.Addr(), ""), "--tool=callgrind", "--callgrind-out-file="+g.file,
 		"--dump-before="+markerFunction, "--dump-instr=yes", "--dump-line=no", "--compress-pos=no")
+	config.Settings["fencepost"]["auth_type"] = "scram-sha-256"
 	g.Fencepost = try.Get(product.Start(ctx, config))
 	defer g.Kill() //nolint:errcheck // How it ends is not measured.
 
@@ -53,7 +54,7 @@ func (l *lab) countInstructions(ctx context.Context) {
 // measure returns the profile of one undisturbed window.
 func (g *callgrind) measure(ctx context.Context, l load) profile {
 	c := connect(ctx, g.Addr)
-	defer c.Terminate()
+	defer func() { c.Terminate() }() // The load may replace the connection.
 	awaitCatalog(ctx, g.Fencepost, c)
 	// The connection may have sequence values of another client or of the catalog's reader. Single statements work around those, which
 	// costs more, and a transaction block has them discarded.

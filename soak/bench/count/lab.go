@@ -18,6 +18,7 @@ import (
 
 const (
 	role     = "app"
+	password = "count"
 	database = "app"
 	// waitLimit is generous, because it only has to end a run that hangs.
 	waitLimit = 5 * time.Minute
@@ -60,7 +61,7 @@ func (l *lab) config(name, serverAddr, lines string) product.Config {
 	settings := product.Settings{
 		"fencepost": {"auth_type": "trust", "admin_users": []string{role}, "pool_mode": "transaction"},
 		"shards":    {"main": product.Section{"hosts": []string{serverAddr}, "monitor_user": role}},
-		"users":     {role: product.Section{"password": "unused"}},
+		"users":     {role: product.Section{"password": password}},
 		"databases": {database: product.Section{"shard": "main"}},
 	}
 	try.To(settings.Add("[fencepost]\n" + lines))
@@ -69,9 +70,10 @@ func (l *lab) config(name, serverAddr, lines string) product.Config {
 }
 
 // underValgrind adapts a configuration to valgrind, which can follow neither io_uring nor the signals that preempt goroutines.
+// The garbage collector is off, because it would make the cost of an allocation depend on chance.
 func underValgrind(c product.Config, flags ...string) product.Config {
 	c.Settings["fencepost"]["event_loop"] = "epoll"
-	c.Env = append(program.Environ("PG", "GO"), "GODEBUG=asyncpreemptoff=1", "GOMAXPROCS=2")
+	c.Env = append(program.Environ("PG", "GO"), "GODEBUG=asyncpreemptoff=1", "GOMAXPROCS=2", "GOGC=off")
 	c.Run = func(argv ...string) []string {
 		return slices.Concat([]string{"valgrind", "--quiet", "--vgdb=no", "--fair-sched=yes"}, flags, argv)
 	}

@@ -32,6 +32,7 @@ type request []pgproto3.FrontendMessage
 type load struct {
 	name        string
 	prepared    *pgproto3.Parse // nil if it uses no named statement
+	reconnects  bool            // for each transaction
 	transaction func(account string) []request
 }
 
@@ -51,6 +52,9 @@ var loads = []load{
 	}},
 	{name: "function", transaction: func(account string) []request {
 		return simple("SELECT balance(" + account + ")")
+	}},
+	{name: "login", reconnects: true, transaction: func(account string) []request {
+		return simple(pointSelect + account)
 	}},
 }
 

@@ -50,6 +50,9 @@ func (l *lab) findSharing(ctx context.Context) {
 
 	var problems figures.Problems
 	for _, load := range l.loads {
+		if load.reconnects { // Logins share the listener and the counts of clients by design.
+			continue
+		}
 		a := steadyFootprint(ctx, clients[0], load, trace, s)
 		b := steadyFootprint(ctx, clients[1], load, trace, s)
 		shared := append(conflicts(a, b, s), conflicts(b, a, s)...)
@@ -67,7 +70,7 @@ func (l *lab) startTraced() (*product.Fencepost, *program.Process) {
 	config = underValgrind(config, "--tool=lackey", "--basic-counts=no", "--trace-mem=yes")
 	f := try.Get(product.Lay(config))
 	argv := config.Run(l.program, "serve", "-c", f.File)
-	return f, try.Get(program.Start(program.Command{Name: f.Name, Argv: argv, Env: append(config.Env, "GOGC=off"), Log: f.LogFile()}))
+	return f, try.Get(program.Start(program.Command{Name: f.Name, Argv: argv, Env: config.Env, Log: f.LogFile()}))
 }
 
 // steadyFootprint returns what all traced transactions have in common. It samples each request separately, because a whole transaction
