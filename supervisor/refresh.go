@@ -4,6 +4,8 @@ import (
 	"runtime/debug"
 	"time"
 
+	"github.com/KimMachineGun/automemlimit/memlimit"
+
 	"fencepost/internal/config"
 )
 
@@ -21,7 +23,9 @@ func (s *Fencepost) refresh() {
 	var crowds crowds
 	var departures departures
 	gc := collector{percent: calmPercent}
+	limit := memoryLimit{readCgroup: memlimit.FromCgroup}
 	for {
+		limit.look()
 		select {
 		case <-s.stopped:
 			return
