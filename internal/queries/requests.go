@@ -2,6 +2,7 @@ package queries
 
 import (
 	"hash/maphash"
+	"slices"
 
 	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
@@ -89,6 +90,9 @@ func (l *Follower) Sent(m *wire.Fragment, known Statements) {
 	if m.First && m.Last {
 		l.SentWhole(&beginning, known, nil)
 		return
+	}
+	if m.First { // To grow piece by piece would leave four times as much garbage.
+		l.text = slices.Grow(l.text, min(int(beginning.Size), limit))
 	}
 	l.text = append(l.text, m.Body[:min(len(m.Body), limit-len(l.text))]...)
 	if m.Last {

@@ -12,8 +12,19 @@ func steady(l Lexer) bool {
 		return false
 	}
 	equals, null := false, false // the last token but for parentheses
+	var value []byte
 	for t := l.Next(); t.Class != End; t = l.Next() {
-		if t.Class == String && sensitiveString(Lower(l.AppendValue(nil, t))) || equals && l.Is(t, "null") || null && t.Sign == '=' {
+		if t.Class == String {
+			if len(l.Bytes(t)) > MaxRead { // To unquote it would take several times its length in memory.
+				return false
+			}
+			value = Lower(l.AppendValue(value[:0], t))
+			if sensitiveString(value) {
+				return false
+			}
+		}
+		comparesWithNull := equals && l.Is(t, "null") || null && t.Sign == '='
+		if comparesWithNull {
 			return false
 		}
 		if t.Sign != '(' && t.Sign != ')' {

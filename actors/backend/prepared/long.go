@@ -37,23 +37,29 @@ type LongParse struct {
 
 // BeginLongUnnamed notes that a Parse of the unnamed statement is sent to c as it is. textLen is the length of what follows the name.
 func (n *Names) BeginLongUnnamed(c *Cache, textLen int, facts sqltext.Facts) *LongParse {
-	if len(n.text) > sqltext.MaxRead { // The new text has more use for the room than the one that it replaces.
-		n.text = nil
-		n.kept = false
-	}
+	n.dropLongText() // The new text has more use for the room than the one that it replaces.
 	n.ParseUnnamed(c, nil, facts)
 	long := &LongParse{names: n, isUnnamed: true, change: n.change, missing: textLen}
 	switch {
 	case textLen > MaxClientBytes:
 	case n.store.Budget.SparesLong(textLen):
-		long.reserved = textLen
-		long.collected = make([]byte, 0, textLen)
-		n.store.Budget.Add(textLen)
+		long.collected = n.store.Budget.Allocate(textLen)
+		long.reserved = cap(long.collected)
+		n.store.Budget.Add(long.reserved)
 	default:
 		long.collected = n.store.Budget.Borrow(textLen)
 		long.isBorrowed = long.collected != nil
 	}
 	return long
+}
+
+// dropLongText gives the memory of the unnamed statement to the next LongParse, if its text is long.
+func (n *Names) dropLongText() {
+	if len(n.text) > sqltext.MaxRead {
+		n.store.Budget.Recycle(n.text)
+		n.text = nil
+		n.kept = false
+	}
 }
 
 // BeginLongNamed is Names.Parse for a statement whose text is yet to come. It appends what takes the place of the Parse's header and name.

@@ -22,12 +22,14 @@ type server struct {
 
 type budget int
 
-func (b *budget) Fits(int) bool       { return true }
-func (b *budget) Spares(int) bool     { return true }
-func (b *budget) SparesLong(int) bool { return true }
-func (b *budget) Borrow(int) []byte   { return nil }
-func (b *budget) Return([]byte)       {}
-func (b *budget) Add(n int)           { *b += budget(n) }
+func (b *budget) Fits(int) bool         { return true }
+func (b *budget) Spares(int) bool       { return true }
+func (b *budget) SparesLong(int) bool   { return true }
+func (b *budget) Borrow(int) []byte     { return nil }
+func (b *budget) Return([]byte)         {}
+func (b *budget) Allocate(n int) []byte { return make([]byte, 0, n) }
+func (b *budget) Recycle(text []byte)   { clear(text) }
+func (b *budget) Add(n int)             { *b += budget(n) }
 
 // take lets the server work off what is in out; with fail it fails at the first message and skips to a Sync.
 func (s *server) take(t *testing.T, out []byte, fail bool) {

@@ -35,6 +35,9 @@ type Budget interface {
 	// share of their own, which idle clients cannot fill. Return gives the memory back, on any goroutine.
 	Borrow(bytes int) []byte
 	Return(memory []byte)
+	// Allocate returns empty memory for a long text, and Recycle takes such memory once nothing refers to it. Neither counts any bytes.
+	Allocate(bytes int) []byte
+	Recycle(memory []byte)
 	// Add counts bytes, or gives them back if negative.
 	Add(bytes int)
 }

@@ -28,6 +28,7 @@ func (n *Names) Granted() {
 
 // Queried notes a Query, which drops the unnamed statement.
 func (n *Names) Queried() {
+	n.dropLongText()
 	n.exists, n.kept, n.here = false, false, false
 	if n.pending == 0 && cap(n.text)+cap(n.before) > maxSpareText {
 		n.text, n.before = nil, nil
@@ -106,6 +107,10 @@ func (s *Store) spareText() (text []byte) {
 
 // recycle takes the memory of a statement that was replaced for good.
 func (s *Store) recycle(u *unnamed) {
+	if len(u.text) > sqltext.MaxRead { // Names.before never keeps such a text.
+		s.Budget.Recycle(u.text)
+		return
+	}
 	hasUsefulSize := cap(u.text) > 0 && cap(u.text) <= maxSpareText
 	if u.loose && hasUsefulSize && len(s.spare) < maxSpareTexts {
 		s.spare = append(s.spare, u.text[:0])

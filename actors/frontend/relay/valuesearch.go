@@ -35,7 +35,7 @@ func (s *valueSearch) add(p []byte) {
 	p = p[:min(len(p), s.remaining)]
 	s.remaining -= len(p)
 	s.tail = append(s.tail, p...)
-	text := bytes.ToLower(s.tail)
+	text := sqltext.Lower(s.tail)
 	// The plain search comes first because it is many times quicker, and this runs on the event loop.
 	mayHaveName := bytes.Contains(text, []byte("currval")) || bytes.Contains(text, []byte("lastval"))
 	s.found = s.found || mayHaveName && valueFunction.Match(text)

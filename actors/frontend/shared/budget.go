@@ -3,7 +3,6 @@ package shared
 import (
 	"hash/maphash"
 	"sync"
-	"weak"
 
 	"fencepost/actors/backend/prepared"
 )
@@ -26,13 +25,16 @@ func (b statementBudget) Fits(bytes int) bool {
 	return limit == 0 || b.deps.StatementBytes.Load()+int64(bytes) <= limit
 }
 
+func (b statementBudget) Allocate(bytes int) []byte {
+	return b.deps.spareTexts.take(bytes, bytes+bytes/4)
+}
+
+func (b statementBudget) Recycle(memory []byte) { b.deps.spareTexts.put(memory) }
+
 // borrowedMemory is what all event loops have borrowed for long texts that are analysed and then dropped.
 type borrowedMemory struct {
 	mutex sync.Mutex
 	bytes int
-	// spare is the memory that came back last, until the garbage collector takes it. Without it, a series of long texts would leave
-	// several times their share as garbage.
-	spare weak.Pointer[[]byte]
 }
 
 // Borrow implements prepared.Budget. The share is a sixteenth, which by default has room for the longest text that could be kept.
@@ -44,14 +46,7 @@ func (b statementBudget) Borrow(bytes int) []byte {
 	if bytes > room || !b.Fits(bytes) {
 		return nil
 	}
-	var memory []byte
-	spare := borrowed.spare.Value()
-	spareHasRightSize := spare != nil && cap(*spare) >= bytes && cap(*spare) <= min(2*bytes, room)
-	if spareHasRightSize {
-		memory, *spare = (*spare)[:0], nil
-	} else {
-		memory = make([]byte, 0, bytes)
-	}
+	memory := b.deps.spareTexts.take(bytes, min(2*bytes, room))
 	borrowed.bytes += cap(memory)
 	b.Add(cap(memory))
 	return memory
@@ -63,7 +58,7 @@ func (b statementBudget) Return(memory []byte) {
 	borrowed.mutex.Lock()
 	defer borrowed.mutex.Unlock()
 	borrowed.bytes -= cap(memory)
-	borrowed.spare = weak.Make(&memory)
+	b.Recycle(memory)
 	b.Add(-cap(memory))
 }
 

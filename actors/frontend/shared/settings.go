@@ -83,8 +83,9 @@ type Deps struct {
 	// StatementBytes is the memory that the prepared statements of all clients take.
 	StatementBytes atomic.Int64
 	// borrowed is the part of that for long texts which are collected only to be analysed.
-	borrowed borrowedMemory
-	parses   atomic.Uint64 // the prepared.Clock of all loops
+	borrowed   borrowedMemory
+	spareTexts spareLongTexts
+	parses     atomic.Uint64 // the prepared.Clock of all loops
 	// Consoles is how many of Clients are logged in to the console; they hold up no drain.
 	Consoles  atomic.Int64
 	Failovers *FailoverLog    // may be nil
