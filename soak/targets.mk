@@ -92,3 +92,9 @@ bench-catalog: ## what the catalog costs on large schemas, beside PgBouncer; a m
 	$(call servers,18)
 	$(GO) run ./soak/bench/catalog $(if $(SCALE),-scale $(SCALE)) $(if $(ONLY),-only $(ONLY)) \
 		$(if $(FENCEPOST),-fencepost $(FENCEPOST)) $(if $(PGBOUNCER),-pgbouncer $(PGBOUNCER)) $(BENCHFLAGS)
+
+.PHONY: bench-servers
+bench-servers: ## what 1, 3 and 12 members cost the servers, beside the last release; a missed aim fails (ONLY=scenes); twelve minutes
+	$(call servers,18)
+	@scripts/install.sh git
+	$(GO) run ./soak/bench/servers $(if $(ONLY),-only $(ONLY)) $(if $(FENCEPOST),-fencepost $(FENCEPOST)) $(BENCHFLAGS)
