@@ -4,7 +4,7 @@
 // A monitor keeps one connection, logged in as the monitor's own user, and asks one query per probe (role.ProbeQuery, prepared where it can be).
 // It tells its shard what it saw (Observed), that an answer is late (Late), that the connection is gone (Lost), and how an
 // attempt to connect failed (Refused, Failed); State says how the host can be reached whenever that changes. It decides
-// nothing about the host. Between probes it listens, so that the end of the connection is heard at once. A server that takes no new
+// nothing about the host. A ping (ping.go) that finds a standby unchanged is not reported. Between probes it listens, so that the end of the connection is heard at once. A server that takes no new
 // connections any more (knock.go) loses the monitor's, too.
 //
 //	resting      --the time has come, ProbeNow--> dialing   after a back-off; right after most losses there is none

@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"net"
 	"os"
@@ -50,6 +51,8 @@ type fakeConn struct {
 	parsed string // the prepared statement
 	parses int
 	bound  bool // the last query was that statement
+
+	isPinged bool // the last request was a lone Sync
 }
 
 func newFake(script ...handler) *fakeHost { return &fakeHost{start: time.Now(), script: script} }
@@ -121,7 +124,7 @@ func (c *fakeConn) send(messages ...pgproto3.BackendMessage) {
 
 // query waits for the next query; "" when the client has gone.
 func (c *fakeConn) query() string {
-	for {
+	for isFirst := true; ; isFirst = false {
 		m, err := c.be.Receive()
 		if err != nil {
 			return ""
@@ -129,13 +132,17 @@ func (c *fakeConn) query() string {
 		switch m := m.(type) {
 		case *pgproto3.Query:
 			c.bound = false
+			c.isPinged = false
 			return fakepg.WithoutPrologue(m.String)
 		case *pgproto3.Parse:
-			c.parsed = m.Query
-			c.parses++
+			if m.Name == statement {
+				c.parsed = m.Query
+				c.parses++
+			}
 		case *pgproto3.Sync:
 			c.bound = true
-			return c.parsed
+			c.isPinged = isFirst
+			return cmp.Or(c.parsed, "a ping")
 		}
 	}
 }

@@ -41,6 +41,8 @@ type link struct {
 	warned  string    // SQLSTATE of the last warning that announces an end
 	limit   time.Duration
 	release func() bool // stops the watch over the owner's life
+
+	isHotStandby bool // by the server's last report of in_hot_standby
 }
 
 // connect dials and logs in. It blocks until that is done or has failed, at the latest for Config.Limit and one query. The end of life
@@ -127,6 +129,7 @@ func login(ctx, life context.Context, cfg *Config, pc *pgconn.Config, mode tlsco
 		return nil, &failure{kind: Local, err: err}
 	}
 	l := &link{conn: h.Conn, fe: h.Frontend, pid: h.PID, secret: h.SecretKey, limit: cfg.Unanswered}
+	l.noteParameter(hotStandby, h.ParameterStatuses[hotStandby])
 	l.release = guard.AfterDone(life, guard.LogOnly, func() { l.conn.Close() })
 	return l, nil
 }

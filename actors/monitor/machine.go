@@ -48,6 +48,7 @@ type machine struct {
 	good      bool      // it has answered
 	askAt     time.Time
 	askedAt   time.Time
+	queriedAt time.Time // when the last probe was asked that brought an identity
 	lateTold  bool
 	again     bool // ProbeNow came after the last probe was sent
 
@@ -59,7 +60,7 @@ type (
 	effect interface{ effect() }
 	dial   struct{}
 	hangUp struct{} // the connection is of no use any more
-	ask    struct{}
+	ask    struct{ mayPing bool }
 )
 
 func (dial) effect()      {}
@@ -165,8 +166,9 @@ func (m *machine) dial(now time.Time) []effect {
 }
 
 func (m *machine) ask(now time.Time) []effect {
+	mayPing := m.mode.Pings && !m.again && now.Sub(m.queriedAt) < PositionInterval
 	m.phase, m.askedAt, m.lateTold, m.again = asking, now, false, false
-	return []effect{ask{}}
+	return []effect{ask{mayPing}}
 }
 
 // connected: logged in. The first probe follows at once.
@@ -191,6 +193,7 @@ func (m *machine) refused(now time.Time, f *failure) []effect {
 // answered: the probe under way was answered with an identity.
 func (m *machine) answered(now time.Time, id role.Identity) []effect {
 	m.good = true
+	m.queriedAt = m.askedAt
 	o := &Observed{id.Observation(m.host, role.Probe, m.askedAt, now)}
 	o.Dialled = m.dialedAt
 	return m.goOn(now, m.enter([]effect{o}, Up, m.borrowed))

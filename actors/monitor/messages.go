@@ -16,6 +16,8 @@ type (
 	Mode struct {
 		Interval time.Duration // from asking to asking; below 1 ms: as 1 ms
 		Backoff  time.Duration // the longest wait between attempts to connect; below 1 ms: as 1 ms
+		// Pings lets a ping (ping.go) stand in for a probe while the last query is younger than PositionInterval.
+		Pings bool
 		// Together: probes are asked a little early, at the moments of Gather.
 		Together bool
 		// Unused: no server connection of a pool is open, so a smart shutdown concerns no client, and is looked for less often.
@@ -138,6 +140,8 @@ type (
 		id        role.Identity
 		senseless *failure
 	}
+	// pinged says that a ping was answered, and that the server is still in recovery.
+	pinged struct{ by *worker }
 	// dropped: the connection was lost, while a probe was under way or not.
 	dropped struct {
 		by    *worker
@@ -169,6 +173,7 @@ func (tick) IgnoreDeadLetterLogging()     {}
 func (dialed) IgnoreDeadLetterLogging()   {}
 func (letGo) IgnoreDeadLetterLogging()    {}
 func (probed) IgnoreDeadLetterLogging()   {}
+func (pinged) IgnoreDeadLetterLogging()   {}
 func (dropped) IgnoreDeadLetterLogging()  {}
 func (lookDue) IgnoreDeadLetterLogging()  {}
 func (lookLate) IgnoreDeadLetterLogging() {}
@@ -252,6 +257,10 @@ const (
 	LongBackoff     = 500 * time.Millisecond
 	ShortBackoff    = 100 * time.Millisecond // while a write waits
 )
+
+// PositionInterval is the age from which the WAL positions of a healthy shard in use are queried again. It is half of the shortest time
+// by which the rules of a hold judge (trail.ShortlyBefore).
+const PositionInterval = 250 * time.Millisecond
 
 // Gather moves a time back to a tenth of a second, unless that is much of the interval before it. Waking the process costs more than a probe does, so
 // idle shards and pools share their wake-ups.

@@ -129,6 +129,11 @@ func (m *monitor) Receive(ctx actor.Context) {
 		m.dialed(ctx, now, msg)
 	case probed:
 		m.probed(ctx, now, msg)
+	case pinged:
+		if msg.by == m.worker {
+			m.listen()
+			m.execute(ctx, now, m.machine.goOn(now, nil))
+		}
 	case letGo:
 		if msg.by == m.worker {
 			m.execute(ctx, now, m.machine.reconnect(now, now, msg.why))
@@ -223,6 +228,7 @@ func (m *monitor) execute(ctx actor.Context, now time.Time, effects []effect) {
 			m.endListening()
 			m.startWorker(ctx)
 		case ask:
+			m.worker.mayPing.Store(e.mayPing)
 			m.probe()
 		default:
 			m.journal.note(now, e)

@@ -101,7 +101,9 @@ func (l *link) probe() (row [][]byte, sqlError *pgconn.PgError, lost *failure) {
 		l.fe.SendParse(&pgproto3.Parse{Name: statement, Query: l.query})
 		l.parsed = l.query
 	}
-	l.fe.SendBind(&pgproto3.Bind{PreparedStatement: statement})
+	// If the statement were bound directly, log_statement would repeat its whole text each time.
+	l.fe.SendParse(&pgproto3.Parse{Query: "EXECUTE " + statement})
+	l.fe.SendBind(&pgproto3.Bind{})
 	l.fe.SendExecute(&pgproto3.Execute{})
 	l.fe.SendSync(&pgproto3.Sync{})
 	if row, sqlError, lost = l.answer(); sqlError == nil {
@@ -222,7 +224,9 @@ func (l *link) watch(hold context.Context) *failure {
 // unasked takes what a server may send at any time.
 func (l *link) unasked(msg pgproto3.BackendMessage) *failure {
 	switch msg := msg.(type) {
-	case *pgproto3.ParameterStatus, *pgproto3.NotificationResponse:
+	case *pgproto3.NotificationResponse:
+	case *pgproto3.ParameterStatus:
+		l.noteParameter(msg.Name, msg.Value)
 	case *pgproto3.NoticeResponse:
 		if msg.Code == pgerr.AdminShutdown || msg.Code == pgerr.CrashShutdown {
 			l.warned = msg.Code

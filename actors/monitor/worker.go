@@ -22,6 +22,8 @@ type worker struct {
 	report func(any)
 	link   *link
 	unused atomic.Bool // Mode.Unused: the actor sets it, knock reads it
+	// mayPing is set by the actor before it ends a watch.
+	mayPing atomic.Bool
 
 	rejected bool               // the last login was
 	database string             // in which the monitor's own login succeeded last
@@ -71,6 +73,14 @@ func (w *worker) do(j job) any {
 	}
 	if f := w.link.watch(j.hold); f != nil {
 		return dropped{w, f}
+	}
+	if w.mayPing.Load() && w.link.canPing() {
+		if lost := w.link.ping(); lost != nil {
+			return dropped{w, lost}
+		}
+		if w.link.isHotStandby {
+			return pinged{w}
+		}
 	}
 	lastQuery := w.link.query
 	id, senseless, lost := w.link.ask()

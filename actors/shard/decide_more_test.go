@@ -348,7 +348,7 @@ func TestShardPace(t *testing.T) {
 		if m := p.mode(hostA); m != calm {
 			t.Errorf("healthy: %+v", m)
 		}
-		if m := p.mode(hostB); m != (monitor.Mode{Interval: monitor.StandbyInterval, Backoff: monitor.LongBackoff}) {
+		if m := p.mode(hostB); m != (monitor.Mode{Interval: monitor.StandbyInterval, Backoff: monitor.LongBackoff, Pings: true}) {
 			t.Errorf("a standby: %+v", m)
 		}
 		told := len(p.monitor(hostA).modes)

@@ -127,31 +127,6 @@ func (m *monitors) probeAfterLoss(ctx actor.Context, h, elected role.Host) {
 	}
 }
 
-// setMode tells the monitors how often to probe, if that is new. Standbys are asked more often than the primary: that one was
-// promoted while the old primary lives is seen nowhere else, and each write that the old one takes meanwhile is lost.
-// So is the primary if it is measured. quiet: the standbys that rest are not.
-func (m *monitors) setMode(ctx actor.Context, mode monitor.Mode, measured, quiet bool) {
-	m.mode = mode
-	for _, h := range m.order {
-		w, own := m.hosts[h.Host], mode
-		if w.standby && !(w.rests && quiet) || measured {
-			own.Interval, own.Together = min(own.Interval, monitor.StandbyInterval), false
-		}
-		if w.pid != nil && own != w.mode {
-			w.mode = own
-			ctx.Send(w.pid, &own)
-		}
-	}
-}
-
-// measured reports whether the primary's position is needed: for a limit of lag (limited), and while a standby receives nothing.
-func (m *monitors) measured(limited bool) bool {
-	return slices.ContainsFunc(m.order, func(h election.HostConfig) bool {
-		w := m.hosts[h.Host]
-		return w.standby && (limited || w.detached)
-	})
-}
-
 // config is how a host is asked.
 func (m *monitors) config(h election.HostConfig, login monitorLogin) monitor.Config {
 	return monitor.Config{
@@ -289,47 +264,4 @@ func (a *decider) terminated(who *actor.PID) {
 			w.pid, w.kind = nil, monitor.Local
 		}
 	}
-}
-
-// setPace tells the monitors how often to probe.
-func (a *decider) setPace(now time.Time) {
-	_, doubted := a.election.InDoubt()
-	urgent := doubted || a.election.View().Elected == "" || a.health.State() != health.Healthy
-	s := &a.mem.settings
-	mode, measured := a.pacer.mode(now, s.Interval, urgent), a.monitors.measured(s.MaxLagTime > 0 || s.MaxLagBytes > 0)
-	a.rest.step(a.ctx, now, !urgent && !measured && mode.Interval > monitor.StandbyInterval, &a.monitors, a.list)
-	a.stale = a.stale || a.rest.closed != a.cfg.Shard.View().Resting
-	mode.Together, mode.Unused = a.rest.quiet, a.rest.quiet && len(a.conns) == 0
-	a.monitors.setMode(a.ctx, mode, measured, a.rest.quiet)
-}
-
-// pacer decides how often monitors probe.
-type pacer struct {
-	urgentSince time.Time // zero: not urgent
-	waited      time.Time // when a write waited last
-}
-
-// defaultInterval is role_check_interval where none is given.
-const defaultInterval = time.Second
-
-// waitKept is how long a write counts as waiting after the last Waiting.
-const waitKept = 300 * time.Millisecond
-
-func (p *pacer) writeWaits(now time.Time) bool {
-	return !p.waited.IsZero() && now.Before(p.waited.Add(waitKept))
-}
-
-// mode is how often to probe; zero interval: the default. urgent: the shard is in doubt, not healthy or without a primary.
-func (p *pacer) mode(now time.Time, interval time.Duration, urgent bool) monitor.Mode {
-	if interval <= 0 {
-		interval = defaultInterval
-	}
-	waits := p.writeWaits(now)
-	switch {
-	case !urgent && !waits:
-		p.urgentSince = time.Time{}
-	case p.urgentSince.IsZero():
-		p.urgentSince = now
-	}
-	return monitor.Pace(interval, urgent, now.Sub(p.urgentSince), waits)
 }

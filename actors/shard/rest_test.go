@@ -176,3 +176,32 @@ func TestShardRestsOnlyWithItsFleet(t *testing.T) {
 		wantTold(false)
 	})
 }
+
+// The limit that init writes needs no close measurement, unlike a short one.
+func TestProbesUnderALagLimit(t *testing.T) {
+	limited := settings(hostA, hostB, hostC)
+	limited.MaxLagTime = 30 * time.Second
+	inPlace(t, limited, func(p *place) {
+		rested(p)
+		if m := p.mode(hostA); m.Interval != time.Second {
+			t.Errorf("an idle primary: %+v", m)
+		}
+		p.send(&shard.Wake{})
+		if p.mode(hostA).Interval != monitor.PositionInterval || !p.mode(hostB).Pings {
+			t.Errorf("in use: %+v, %+v", p.mode(hostA), p.mode(hostB))
+		}
+		p.crashed(hostA)
+		if p.mode(hostB).Pings {
+			t.Error("a standby is only pinged during a failover")
+		}
+	})
+	limited.MaxLagTime = 5 * time.Second
+	inPlace(t, limited, func(p *place) {
+		p.healthy()
+		p.run(5*time.Second, p.beat)
+		wantRest(p, false)
+		if p.mode(hostA).Interval != monitor.StandbyInterval || p.mode(hostB).Pings {
+			t.Errorf("under a short limit: %+v, %+v", p.mode(hostA), p.mode(hostB))
+		}
+	})
+}

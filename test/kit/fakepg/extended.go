@@ -42,7 +42,7 @@ func (e *Engine) parse(m *pgproto3.Parse) *Error {
 	if m.Name == "" {
 		delete(e.statements, "")
 	}
-	all, ok := parse(m.Query)
+	all, ok := e.statementsOf(m.Query)
 	switch {
 	case !ok:
 		return fail("42601", "syntax error")
@@ -66,6 +66,15 @@ func (e *Engine) parse(m *pgproto3.Parse) *Error {
 	}
 	e.Send(&pgproto3.ParseComplete{})
 	return nil
+}
+
+// statementsOf parses a text. An EXECUTE stands for the statement that it names.
+func (e *Engine) statementsOf(sql string) ([]statement, bool) {
+	name, isExecute := strings.CutPrefix(sql, "EXECUTE ")
+	if p := e.statements[name]; isExecute && p != nil && p.s != nil {
+		return []statement{*p.s}, true
+	}
+	return parse(sql)
 }
 
 func (e *Engine) bind(m *pgproto3.Bind) *Error {
