@@ -71,6 +71,9 @@ func (r *report) checkShard(ctx context.Context, cfg *config.Config, s *config.S
 	} else if note := aboutFresh(cfg, s, visits); note != "" {
 		r.note(subject, "%s", note)
 	}
+	if note := aboutAudit(s, visits); note != "" {
+		r.note(subject, "%s", note)
+	}
 	for _, warning := range aboutConflicts(cfg, s, visits) {
 		r.warn(subject, "%s", warning)
 	}

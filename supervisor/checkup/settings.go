@@ -15,6 +15,9 @@ type serverSettings struct {
 	waitsForever     bool
 	neverWaits       bool
 	commitsWaitApply bool
+
+	// These say that the server logs every SELECT of this role: by log_statement, or by pgaudit.
+	logsAll, auditsReads bool
 }
 
 // reserved_connections is new in PostgreSQL 16.
@@ -26,12 +29,15 @@ const serverSettingsQuery = `SELECT current_setting('max_connections'),
   current_setting('hot_standby_feedback') = 'off',
   current_setting('max_standby_streaming_delay') = '-1',
   current_setting('max_standby_streaming_delay') = '0',
-  current_setting('synchronous_commit') = 'remote_apply' AND current_setting('synchronous_standby_names') <> ''`
+  current_setting('synchronous_commit') = 'remote_apply' AND current_setting('synchronous_standby_names') <> '',
+  current_setting('log_statement') = 'all',
+  current_setting('pgaudit.log', true) ~* '(^|[ ,])(all|read)' AND current_setting('pgaudit.log', true) !~* '-read'`
 
 // scan takes the row of serverSettingsQuery.
 func (s *serverSettings) scan(values [][]byte) error {
 	numbers := []*int{&s.maxConnections, &s.reservedConnections}
-	flags := []*bool{&s.isBlind, &s.cannotSeeLocks, &s.lacksFeedback, &s.waitsForever, &s.neverWaits, &s.commitsWaitApply}
+	flags := []*bool{&s.isBlind, &s.cannotSeeLocks, &s.lacksFeedback, &s.waitsForever, &s.neverWaits, &s.commitsWaitApply,
+		&s.logsAll, &s.auditsReads}
 	if len(values) != len(numbers)+len(flags) {
 		return nil
 	}

@@ -24,3 +24,19 @@ func TestCheckReportsReplicationAndASecondPrimary(t *testing.T) {
 	out = g.Checkup(true, "shard main: warning:", "accept writes")
 	Same(t, "finds no problems", strings.Contains(out, "no problems"), false)
 }
+
+func TestCheckSaysHowToKeepTheMonitorOutOfALog(t *testing.T) {
+	t.Parallel()
+	g := NewGroup(t, Front{Standbys: 1})
+	for _, c := range []struct{ setting, loud, advised string }{
+		{"log_statement", "all", "mod"},
+		{"pgaudit.log", "ddl, READ", "write, role, ddl"},
+	} {
+		g.SQL("ALTER ROLE ALL SET " + c.setting + " = '" + c.loud + "'")
+		advice := "SET " + c.setting + " = '" + c.advised + "'"
+		g.Checkup(true, "logs each query of the monitor", advice)
+		g.SQL("ALTER ROLE ALL " + advice)
+		Must(t, g.Cluster.CatchUp(t.Context()))
+		Same(t, "a note after following the advice", strings.Contains(g.Checkup(true), advice), false)
+	}
+}

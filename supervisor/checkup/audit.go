@@ -1,0 +1,30 @@
+package checkup
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"fencepost/internal/config"
+)
+
+// aboutAudit says how to keep the monitor out of the log of a server that records every query. It returns "" if no server does.
+// The advice names no existing role, because the monitor often logs in as an application whose statements must stay in the log.
+func aboutAudit(s *config.Shard, visits []*visit) string {
+	logged := only(visits, func(v *visit) bool {
+		isProbed := v.monitors == s && !v.unchecked
+		return isProbed && (v.settings.logsAll || v.settings.auditsReads)
+	})
+	if len(logged) == 0 {
+		return ""
+	}
+	var commands []string
+	if slices.ContainsFunc(logged, func(v *visit) bool { return v.settings.logsAll }) {
+		commands = append(commands, "ALTER ROLE that_role SET log_statement = 'mod';")
+	}
+	if slices.ContainsFunc(logged, func(v *visit) bool { return v.settings.auditsReads }) {
+		commands = append(commands, "ALTER ROLE that_role SET pgaudit.log = 'write, role, ddl';")
+	}
+	return fmt.Sprintf("%s logs each query of the monitor, one or more a second. To leave them out, set monitor_user to a role that nothing "+
+		"else uses, and run as a superuser: %s", logged[0].host, strings.Join(commands, " "))
+}
