@@ -79,6 +79,9 @@ func (m *Machine) Opinion(o role.Observation) role.Opinion {
 // promotion is not reported: most such waits end in an ordinary failover.
 func (m *Machine) Held() Held { return m.held }
 
+// PromotionSeen is when this process learnt of the last promotion, or zero once that is settled.
+func (m *Machine) PromotionSeen() time.Time { return m.contest.Since() }
+
 // findHeld looks for the server that Held reports. A contested promotion comes before a copy that has lost.
 func (m *Machine) findHeld() (found Held) {
 	if m.elected != nil || m.Waiting() || m.awaitsFleet {
