@@ -12,6 +12,10 @@ GO = $(eval GO := $$(shell scripts/go.sh))$(if $(GO),$(GO),$(error no Go toolcha
 LINT := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 PREFIX ?= /usr/local
 
+# With these, install, demo and test share all compiled packages, and so do all clones. The compiler spends a third of its time collecting
+# garbage at GOGC=100, and a fifth on information for a debugger. The flags are in the environment, because some tests call go themselves.
+BUILD_ENV = CGO_ENABLED=$${CGO_ENABLED:-0} GOGC=$${GOGC:-400} GOFLAGS="$$($(GO) env GOFLAGS) -trimpath -gcflags=all=-dwarf=false"
+
 include test/targets.mk soak/targets.mk packaging/targets.mk
 
 LIST_TARGETS := awk -F ':.*\#\# ' '/^[a-z-]+:.*\#\# / { printf "  make %-18s %s\n", $$1, $$2 }'
@@ -30,12 +34,13 @@ help-test help-soak help-packaging:
 
 .PHONY: build
 build: ## bin/fencepost
-	$(GO) build -trimpath -ldflags "$$(scripts/commit.sh)" -o bin/ ./cmd/...
+	$(BUILD_ENV) $(GO) build -ldflags "-w $$(scripts/commit.sh)" -o bin/ ./cmd/...
 
 .PHONY: install
 install: ## a static program, man pages, completions and guides below PREFIX (/usr/local; DESTDIR goes before it)
-	@scripts/stage.sh
-	CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -ldflags "-s -w $$(scripts/commit.sh)" -o out/stage/fencepost ./cmd/fencepost
+	@echo 'Building Fencepost. The first time takes minutes.'
+	@$(BUILD_ENV) scripts/stage.sh
+	@$(BUILD_ENV) CGO_ENABLED=0 $(GO) build -buildvcs=false -ldflags "-s -w $$(scripts/commit.sh)" -o out/stage/fencepost ./cmd/fencepost
 	@scripts/place.sh install "$(DESTDIR)$(PREFIX)"
 
 .PHONY: uninstall
@@ -45,7 +50,7 @@ uninstall: ## what make install has put below PREFIX
 .PHONY: demo
 demo: ## a primary, two standbys, three members, a live load, and a failover after 30 s; Ctrl-C ends and cleans up
 	@scripts/install.sh ca-certificates postgresql
-	@$(GO) build -trimpath -v -o bin/ ./cmd/fencepost 2>&1 | scripts/build-progress.sh
+	@$(BUILD_ENV) $(GO) build -ldflags=-w -v -o bin/ ./cmd/fencepost 2>&1 | scripts/build-progress.sh
 	@exec bin/fencepost demo
 
 QUICK_PACKAGES := ./test/e2e/quick ./cluster/... ./actors/... ./cmd/... ./supervisor/... ./internal/... ./test/arch
@@ -60,7 +65,7 @@ test-all: ## all that CI checks besides make test, on PostgreSQL 12 to 18 (as ro
 
 .PHONY: lint
 lint: ## golangci-lint, with gofmt and vet, on what is new since bf8ab11, tests too (built from its module on first use: minutes)
-	@$(TEST_ENV) $(GO) run $(LINT) run ./...
+	@$(BUILD_ENV) $(GO) run $(LINT) run ./...
 
 .PHONY: bench
 bench: ## Fencepost beside PgBouncer in one run; a missed aim fails (QUICK=1: under five minutes; ONLY=loads; PGBOUNCER=path; PEERS)
@@ -71,7 +76,7 @@ bench: ## Fencepost beside PgBouncer in one run; a missed aim fails (QUICK=1: un
 .PHONY: soak
 soak: ## failovers of three kinds with Fencepost and with a control that has to fail: under five minutes
 	$(call servers)
-	$(GO) run ./soak/cmd matrix -short -fresh -out out/matrix-short -events switchover,crash,demote-in-place \
+	$(BUILD_ENV) $(GO) run ./soak/cmd matrix -short -fresh -out out/matrix-short -events switchover,crash,demote-in-place \
 		-per-event 1 -arms fencepost,control -clients 20 $(SOAKFLAGS)
 
 .PHONY: docs

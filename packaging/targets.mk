@@ -3,7 +3,7 @@
 .PHONY: build-pam
 build-pam: ## bin/fencepost with PAM (cgo: needs gcc and libpam's headers)
 	@scripts/install.sh gcc pam
-	CGO_ENABLED=1 $(GO) build -trimpath -tags pam -ldflags "$$(scripts/commit.sh)" -o bin/ ./cmd/...
+	$(BUILD_ENV) CGO_ENABLED=1 $(GO) build -tags pam -ldflags "-w $$(scripts/commit.sh)" -o bin/ ./cmd/...
 
 # Systems and processors besides Linux on amd64 that the program is built for.
 ELSEWHERE := linux/arm64 darwin/amd64 darwin/arm64 freebsd/amd64 freebsd/arm64

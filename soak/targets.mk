@@ -11,14 +11,14 @@ COMMITS_EVENTS = crash,freeze,partition,switchover,crash-backend,crash-in-place
 .PHONY: soak-long
 soak-long: ## failovers of every kind with six arms, about 80 minutes; goes on where it was interrupted
 	$(call servers)
-	$(GO) run ./soak/cmd matrix $(SOAKFLAGS)
+	$(BUILD_ENV) $(GO) run ./soak/cmd matrix $(SOAKFLAGS)
 
 .PHONY: soak-commits
 soak-commits: ## 52 failovers and crashes with resolve_commits, and a control that has to fail: about 10 minutes; goes on where it was interrupted
 	$(call servers)
-	$(GO) run ./soak/cmd $(COMMITS_MATRIX) -arms fencepost-resolve -events $(COMMITS_EVENTS),quorum -out out/commits-sync $(SOAKFLAGS)
-	$(GO) run ./soak/cmd $(COMMITS_MATRIX) -arms fencepost-resolve -events $(COMMITS_EVENTS) -out out/commits-async -sync=false $(SOAKFLAGS)
-	$(GO) run ./soak/cmd $(COMMITS_MATRIX) -arms control-status -events crash -per-event-others 3 -sync=false -out out/commits-control $(SOAKFLAGS)
+	$(BUILD_ENV) $(GO) run ./soak/cmd $(COMMITS_MATRIX) -arms fencepost-resolve -events $(COMMITS_EVENTS),quorum -out out/commits-sync $(SOAKFLAGS)
+	$(BUILD_ENV) $(GO) run ./soak/cmd $(COMMITS_MATRIX) -arms fencepost-resolve -events $(COMMITS_EVENTS) -out out/commits-async -sync=false $(SOAKFLAGS)
+	$(BUILD_ENV) $(GO) run ./soak/cmd $(COMMITS_MATRIX) -arms control-status -events crash -per-event-others 3 -sync=false -out out/commits-control $(SOAKFLAGS)
 
 .PHONY: soak-minute
 soak-minute: test-tools ## one minute of mixed load with clients and backends killed at random
@@ -31,25 +31,25 @@ soak-load: test-tools ## twenty minutes of the same
 .PHONY: soak-cancel
 soak-cancel: ## 45 minutes of cancels at random moments, and the control that has to be caught
 	$(call servers,18)
-	$(GO) run ./soak/cmd cancel $(SOAKFLAGS)
-	$(GO) run ./soak/cmd cancel -control -late=false -per-cell 1000 -total 0 -cell-limit 4m $(SOAKFLAGS)
+	$(BUILD_ENV) $(GO) run ./soak/cmd cancel $(SOAKFLAGS)
+	$(BUILD_ENV) $(GO) run ./soak/cmd cancel -control -late=false -per-cell 1000 -total 0 -cell-limit 4m $(SOAKFLAGS)
 
 .PHONY: soak-fleet
 soak-fleet: ## a fleet of three: split brains, cancels, loss, one-way networks, a partition, switchovers, restarts; about 20 minutes
 	$(call servers)
 	@[ "$$(id -u)" -ne 0 ] || scripts/install.sh iproute2 iptables || echo '== without them the network is one of ports'
-	$(GO) run ./soak/cmd fleet $(SOAKFLAGS)
+	$(BUILD_ENV) $(GO) run ./soak/cmd fleet $(SOAKFLAGS)
 
 .PHONY: soak-routine
 soak-routine: ## six real pools on a fleet, through scaling, restarts, upgrades, reloads, rotations, migrations, switchovers and failovers; about five minutes
 	$(call servers)
 	@scripts/install.sh git java node python3-venv
-	@$(TEST_ENV) $(GO) run ./soak/cmd routine $(SOAKFLAGS)
+	@$(BUILD_ENV) $(GO) run ./soak/cmd routine $(SOAKFLAGS)
 
 .PHONY: soak-fresh
 soak-fresh: ## two million reads on standbys that lag and fail over, with a control; then what standbys save and cost
 	$(call servers)
-	$(GO) run ./soak/cmd fresh $(SOAKFLAGS)
+	$(BUILD_ENV) $(GO) run ./soak/cmd fresh $(SOAKFLAGS)
 
 COUNT = $(GO) run ./soak/bench/count -fencepost '$(FENCEPOST)' -only '$(ONLY)' $(if $(SET),-set '$(SET)')
 
@@ -74,7 +74,7 @@ bench-sharing: ## fails if two event loops share a cache line that each transact
 bench-overload: ## what clients see when slow work fills the pool, beside PgBouncer; a missed aim fails (ONLY=scenes); seven minutes
 	$(call servers,18)
 	@scripts/install.sh java node python3-venv
-	@$(TEST_ENV) $(GO) run ./soak/bench/overload $(if $(ONLY),-only $(ONLY)) \
+	@$(BUILD_ENV) $(GO) run ./soak/bench/overload $(if $(ONLY),-only $(ONLY)) \
 		$(if $(FENCEPOST),-fencepost $(FENCEPOST)) $(if $(PGBOUNCER),-pgbouncer $(PGBOUNCER)) $(BENCHFLAGS)
 
 .PHONY: bench-pools
@@ -97,4 +97,4 @@ bench-catalog: ## what the catalog costs on large schemas, beside PgBouncer; a m
 bench-servers: ## what 1, 3 and 12 members cost the servers, beside the last release; a missed aim fails (ONLY=scenes); twelve minutes
 	$(call servers,18)
 	@scripts/install.sh git
-	$(GO) run ./soak/bench/servers $(if $(ONLY),-only $(ONLY)) $(if $(FENCEPOST),-fencepost $(FENCEPOST)) $(BENCHFLAGS)
+	$(BUILD_ENV) $(GO) run ./soak/bench/servers $(if $(ONLY),-only $(ONLY)) $(if $(FENCEPOST),-fencepost $(FENCEPOST)) $(BENCHFLAGS)

@@ -13,10 +13,6 @@ ifdef EVENT_LOOP
 export FENCEPOST_E2E_LOOP := $(EVENT_LOOP)
 endif
 
-# With -trimpath, all clones share the build cache. The compiler spends a third of its time collecting garbage at GOGC=100, and a fifth
-# on debugging information that no test reads. The flags are in the environment, because some tests call go themselves.
-TEST_ENV = GOGC=$${GOGC:-400} GOFLAGS="$$($(GO) env GOFLAGS) -trimpath -gcflags=fencepost/...=-dwarf=false"
-
 # The program under test. Go's cache of results does not see it, hence -count=1. The timeout is for a package that hangs.
 TESTED = $${FENCEPOST_E2E_PROGRAM:-$(CURDIR)/out/test/fencepost}
 TESTFLAGS ?= -count=1 -timeout 25m -vet=off
@@ -27,7 +23,7 @@ NO_INLINING := '-gcflags=fencepost/test/e2e/...=-l -dwarf=false'
 # A run of tests is $(GO_TEST) … $(TALLY). VERBOSE=1 shows what each test logs.
 # The script test-all.sh names a RECORD, from which it learns at the end whether a test was left out.
 RECORD ?= /dev/null
-GO_TEST = $(TEST_ENV) FENCEPOST_E2E_PROGRAM=$(TESTED) $(GO) test -json $(TESTFLAGS) $(NO_INLINING)
+GO_TEST = $(BUILD_ENV) FENCEPOST_E2E_PROGRAM=$(TESTED) $(GO) test -json $(TESTFLAGS) $(NO_INLINING)
 TALLY = | tee -a $(RECORD) | out/test/tally $(if $(VERBOSE),-v)
 
 # $(call only,A B) selects TestA and TestB, and runs the packages that have them one at a time. A name may be a regular expression.
@@ -37,7 +33,7 @@ only = -p 1 -run '^$(call alternatives,$(1))$$' $(call packages_with,$(1))
 
 # The system's PostgreSQL, and the versions that the argument, PG, FENCEPOST_PG or a flag -pg names.
 NAMED = $(PG) $(FENCEPOST_PG) $(patsubst -pg=%,%,$(filter -pg=%,$(subst -pg ,-pg=,$(subst --pg,-pg,$(strip $(SOAKFLAGS) $(BENCHFLAGS))))))
-servers = @scripts/install.sh ca-certificates postgresql $(if $(strip $(1) $(NAMED)),&& $(GO) run ./test/kit/pgversions $(1) $(NAMED))
+servers = @scripts/install.sh ca-certificates postgresql $(if $(strip $(1) $(NAMED)),&& $(BUILD_ENV) $(GO) run ./test/kit/pgversions $(1) $(NAMED))
 
 .PHONY: postgresql
 postgresql: pgversions ## PostgreSQL 12 to 18: the system's, and the others from conda-forge by micromamba (ALL_VERSIONS=1: none may be missing)
@@ -49,11 +45,11 @@ postgresql-system:
 
 .PHONY: pgversions
 pgversions: postgresql-system
-	@$(TEST_ENV) $(GO) build -o out/test/ ./test/kit/pgversions
+	@$(BUILD_ENV) $(GO) build -o out/test/ ./test/kit/pgversions
 
 .PHONY: test-program
 test-program: postgresql-system
-	@$(TEST_ENV) $(GO) build -v -buildvcs=false -ldflags=-w -o out/test/ ./cmd/fencepost ./test/tally 2>&1 | scripts/build-progress.sh
+	@$(BUILD_ENV) $(GO) build -v -buildvcs=false -ldflags=-w -o out/test/ ./cmd/fencepost ./test/tally 2>&1 | scripts/build-progress.sh
 
 .PHONY: test-tools
 test-tools: postgresql
@@ -138,7 +134,7 @@ test-monitoring: ## the status page in Chromium, its cost, and the alerts in Pro
 .PHONY: test-managers
 test-managers: build ## sources against real Patroni, etcd, pg_auto_failover and repmgr (RUN=tests; docs/dev/testing.md); about 15 minutes
 	@scripts/install.sh postgresql managers
-	FENCEPOST_E2E_PROGRAM=$(CURDIR)/bin/fencepost $(GO) test -count=1 -timeout 40m -v -tags managers -run '$(or $(RUN),PatroniEtcd|EtcdLogin|AutoFailover|Repmgr|Liars|StaleRDS|Gossip)' ./test/managers
+	FENCEPOST_E2E_PROGRAM=$(CURDIR)/bin/fencepost $(BUILD_ENV) $(GO) test -count=1 -timeout 40m -v -tags managers -run '$(or $(RUN),PatroniEtcd|EtcdLogin|AutoFailover|Repmgr|Liars|StaleRDS|Gossip)' ./test/managers
 
 .PHONY: test-kubernetes
 test-kubernetes: build ## sources and the chart's Role on a real Kubernetes API server, with real Patroni (as root; RUN=a part); under 10 minutes
@@ -148,16 +144,16 @@ test-kubernetes: build ## sources and the chart's Role on a real Kubernetes API 
 
 .PHONY: sim
 sim: ## 10000 simulated histories of a cluster (HISTORIES=n, FIRST=seed, LOOPS=n); a failure prints its seed
-	$(GO) test -count=1 -timeout 6h -v ./test/hasim -run TestHistories -histories $(HISTORIES) -first $(FIRST) $(if $(LOOPS),-loops $(LOOPS)) -progress
+	$(BUILD_ENV) $(GO) test -count=1 -timeout 6h -v ./test/hasim -run TestHistories -histories $(HISTORIES) -first $(FIRST) $(if $(LOOPS),-loops $(LOOPS)) -progress
 
 .PHONY: sim-rules
 sim-rules: ## the simulation with each rule switched off in turn: within how many histories (HISTORIES=n) it is missed
-	$(GO) test -count=1 -timeout 6h -v ./test/hasim -run TestRules -within $(HISTORIES) -first $(FIRST)
+	$(BUILD_ENV) $(GO) test -count=1 -timeout 6h -v ./test/hasim -run TestRules -within $(HISTORIES) -first $(FIRST)
 
 .PHONY: twins
 twins: ## 10000 random scripts, directly and through Fencepost (SCRIPTS=n, FIRST=seed, PG=version, ON=settings, STANDBY=true or false); a failure prints its seed and arm
 	$(call servers)
-	$(GO) test -count=1 -timeout 6h -v ./test/twins -run TestTwins -scripts $(SCRIPTS) -first $(FIRST) -pg '$(PG)' -on '$(ON)' -standby '$(STANDBY)'
+	$(BUILD_ENV) $(GO) test -count=1 -timeout 6h -v ./test/twins -run TestTwins -scripts $(SCRIPTS) -first $(FIRST) -pg '$(PG)' -on '$(ON)' -standby '$(STANDBY)'
 
 .PHONY: fuzz
 fuzz: ## every fuzz target for FUZZTIME (10s)
@@ -171,16 +167,16 @@ fuzz: ## every fuzz target for FUZZTIME (10s)
 
 .PHONY: arch
 arch: ## the rules a machine can check: imports, purity, package docs, SQLSTATEs
-	@$(TEST_ENV) $(GO) test -count=1 ./test/arch
+	@$(BUILD_ENV) $(GO) test -count=1 ./test/arch
 
 .PHONY: vet
 vet: vet-tagged ## go vet on all packages, and vet-tagged
-	@$(TEST_ENV) $(GO) vet ./...
+	@$(BUILD_ENV) $(GO) vet ./...
 
 .PHONY: vet-tagged
 vet-tagged: ## compile and vet the files that need a build tag
 	@scripts/install.sh gcc pam
-	@$(TEST_ENV) scripts/vet-tagged.sh
+	@$(BUILD_ENV) scripts/vet-tagged.sh
 
 .PHONY: race
 race: test-tools ## all tests under the race detector (cgo, so gcc)
@@ -192,13 +188,13 @@ RACE_PACKAGES := ./actors/... ./internal/eventloop/... ./supervisor/...
 # This only fills the build cache for race-actors.
 .PHONY: race-compile
 race-compile:
-	@$(TEST_ENV) CGO_ENABLED=1 $(GO) list -race -test -export $(RACE_PACKAGES) >/dev/null
+	@$(BUILD_ENV) CGO_ENABLED=1 $(GO) list -race -test -export $(RACE_PACKAGES) >/dev/null
 
 .PHONY: race-actors
 race-actors: ## the actors, the event loops and the supervisor under the race detector
 	$(call servers)
 	@scripts/install.sh gcc
-	$(TEST_ENV) CGO_ENABLED=1 $(GO) test -race -count=1 -timeout 12m -vet=off -p 1 $(RACE_PACKAGES)
+	$(BUILD_ENV) CGO_ENABLED=1 $(GO) test -race -count=1 -timeout 12m -vet=off -p 1 $(RACE_PACKAGES)
 
 .PHONY: check
 check: arch vet-tagged lint race ## arch, vet-tagged, lint, race
