@@ -147,6 +147,7 @@ func (n *Names) chargePrior(o *op) {
 		hasRoom = budget.SparesLong(size)
 	}
 	if !hasRoom {
+		n.store.recycle(&o.prior)
 		o.prior.text = nil
 		o.prior.kept = false
 		return
