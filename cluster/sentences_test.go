@@ -40,7 +40,7 @@ func TestStallLeavesOneSentenceThatExpires(t *testing.T) {
 
 // A member that stops between its connect and its first byte leaves a stream without a label.
 func TestEmptyLabelIsNoOtherFleet(t *testing.T) {
-	for label, want := range map[string]string{"": "unreadable", "staging": "another name"} {
+	for label, want := range map[string]string{"": "a member's timeout", "staging": "another name"} {
 		got, _ := inPlainWords(fmt.Sprintf("discarding stream with unacceptable label %q: from=10.0.0.2:5", label))
 		if !strings.Contains(got, want) {
 			t.Errorf("label %q: %s", label, got)

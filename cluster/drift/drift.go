@@ -27,6 +27,8 @@ type Difference struct {
 	Values []Value
 	// Since is when the difference appeared, or when a member last changed its value.
 	Since time.Time
+	// IsImplied is set if the members that have the entry agree, and differ only from the wildcard of the others.
+	IsImplied bool
 }
 
 // Value is what some members have.
@@ -81,12 +83,13 @@ func (d Difference) HasSettled(now time.Time) bool { return now.Sub(d.Since) >= 
 
 // Compare returns the differences, sorted by key. earlier is its last result.
 func Compare(now time.Time, members []Member, earlier []Difference) (found []Difference) {
+	written := tabulate(members)
 	byKey := tabulate(expandWildcards(members))
 	for _, key := range slices.Sorted(maps.Keys(byKey)) {
 		if len(byKey[key]) < 2 {
 			continue
 		}
-		d := Difference{Key: key, Since: now}
+		d := Difference{Key: key, Since: now, IsImplied: len(written[key]) < 2}
 		for _, text := range slices.Sorted(maps.Keys(byKey[key])) {
 			d.Values = append(d.Values, Value{Text: text, Members: byKey[key][text]})
 		}

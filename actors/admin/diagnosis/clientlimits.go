@@ -12,10 +12,21 @@ import (
 func (all *findings) explainClientLimits(limits []survey.ClientLimit) {
 	for _, f := range *all {
 		at := slices.IndexFunc(limits, func(l survey.ClientLimit) bool { return f.example != nil && l.HasCaused(f.example) })
-		if at >= 0 && limits[at].Clients > 0 {
+		switch {
+		case at < 0:
+		case limits[at].Clients > 0:
 			f.explainClientLimit(&limits[at])
+		case limits[at].Name == survey.LimitOfFiles:
+			f.explainLackOfFiles(limits[at].Value)
 		}
 	}
+}
+
+// explainLackOfFiles replaces the error's hint, since there are no clients that could close connections.
+func (f *Finding) explainLackOfFiles(limit int) {
+	f.fact("%s is %d, and no client is connected. Fencepost reserves files for itself and for server connections.", survey.LimitOfFiles, limit)
+	f.Steps = []string{"Restart this process with a higher limit of open files (ulimit -n, or LimitNOFILE under systemd). " +
+		"If the settings need more files, a warning at the start of its log says how many."}
 }
 
 func (f *Finding) explainClientLimit(l *survey.ClientLimit) {

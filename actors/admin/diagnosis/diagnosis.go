@@ -69,6 +69,7 @@ func checkMember(s *survey.Survey, others []member) findings {
 	found.checkDrain(s)
 	found.checkLog(s)
 	found.checkErrors(s)
+	found.mergePauses()
 	for i := range s.Shards {
 		found.checkOutages(&s.Shards[i], s)
 	}

@@ -41,6 +41,8 @@ type Finding struct {
 	blamesPoolSize bool
 	// lacksRoom is set if a pool or a limit of this member is used up, and isOrdinaryLoad if no client is at fault for that.
 	lacksRoom, isOrdinaryLoad bool
+	// isPause is set if the database of that pool is paused.
+	isPause bool
 	// stopsReads is set if this is why a standby gets no reads.
 	stopsReads bool
 	// failover is set if the finding is about one. It explains the errors of that time.

@@ -44,6 +44,7 @@ func (all *findings) checkPools(shardName string, s *survey.Survey, crowds []*Cr
 			continue
 		case p.Paused:
 			f := found.addQueue(p, "Database "+p.Key.Database+" is paused")
+			f.isPause = true
 			f.step("%s", howToResume(p.Key.Database, s.Pauses))
 		case stop >= 0: // The shard's own finding says why clients wait.
 		case p.StallsClients():
@@ -58,6 +59,24 @@ func (all *findings) checkPools(shardName string, s *survey.Survey, crowds []*Cr
 	}
 	found.sort()
 	*all = append(*all, found[:min(len(found), maxPoolFindings)]...)
+}
+
+// mergePauses leaves one finding for each paused database. It runs after checkErrors, which needs one for each pool.
+func (all *findings) mergePauses() {
+	byDatabase := map[string]*Finding{}
+	var merged findings
+	for _, f := range *all {
+		if f.isPause {
+			if first := byDatabase[f.queue.Database]; first != nil {
+				first.clients += f.clients
+				first.Facts = append(first.Facts, f.Facts...)
+				continue
+			}
+			byDatabase[f.queue.Database] = f
+		}
+		merged = append(merged, f)
+	}
+	*all = merged
 }
 
 // howToResume has a command for each pause, because that of a database and that of all end separately.
@@ -153,7 +172,7 @@ func (all *findings) addFullPool(p *survey.Pool, c *Crowd) {
 		f.fact("The pool cannot grow%s.", becauseOfLimit(c.limit))
 		f.step("%s", adviceAtLimit(c.limit))
 	case p.IsCongested:
-		f.fact("Quick transactions may overtake. They can get up to %s (quick_pool_size), and have %d now.",
+		f.fact("Clients wait although the pool may open %s for quick transactions (quick_pool_size). It has %d open.",
 			prose.Count(p.Spec.Quick, "extra connection"), p.Extras)
 	case c.ahead != nil: // Further connections would join the same queue.
 	case p.Spec.Quick == 0 && !p.Spec.Session:

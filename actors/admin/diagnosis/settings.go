@@ -56,6 +56,8 @@ func (all *findings) checkSettings(d *cluster.Description, now time.Time) {
 
 func weigh(d drift.Difference, now time.Time) Urgency {
 	switch {
+	case d.IsImplied && !d.HasSettled(now): // A new entry reaches one member after another.
+		return Planned
 	case d.RisksData(): // A failover does not wait for the end of a rolling change.
 		return Unsafe
 	case !d.HasSettled(now):

@@ -20,6 +20,8 @@ const (
 	quickCrashes = 2 * time.Minute
 	slowCrashes  = 15 * time.Minute
 	crashesKind  = "crashes of "
+	// leastOutages of a primary within quickCrashes are a finding. Two are routine: a restart for a setting, and one to correct it.
+	leastOutages = 3
 
 	// The stalls of the last minute, apart from the longest, are a finding from notableStalls on. From severeStalls on they explain others.
 	notableStalls = 1500 * time.Millisecond
@@ -101,7 +103,7 @@ func (all *findings) checkOutages(sh *survey.Shard, s *survey.Survey) {
 			count++
 		}
 	}
-	if count < 2 {
+	if count < leastOutages {
 		return
 	}
 	f := all.add(Degraded, AboutShards, sh.Name, "Shard "+sh.Name+" keeps losing its primary "+host+", which returns each time")

@@ -21,6 +21,8 @@ const (
 	ErrorLasts = 15 * time.Second
 	// LongIdle is the time without a request from which a client counts as idle.
 	LongIdle = 5 * time.Second
+	// LimitOfFiles is the Name of the one ClientLimit that is not a setting.
+	LimitOfFiles = "The limit of open files"
 	// maxClientLimits bounds the passes over the clients.
 	maxClientLimits = 8
 )
@@ -93,7 +95,7 @@ func limitOf(e *senterrors.Entry, settings *config.Config) ClientLimit {
 	case pgerr.TooManyFiles().Message:
 		var files syscall.Rlimit
 		if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) == nil {
-			return ClientLimit{Message: e.Message, Name: "The limit of open files", Value: int(files.Cur)}
+			return ClientLimit{Message: e.Message, Name: LimitOfFiles, Value: int(files.Cur)}
 		}
 	}
 	return ClientLimit{}

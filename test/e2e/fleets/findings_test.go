@@ -184,7 +184,7 @@ func TestHealthChecksOfTheFleetPortAreNoMembers(t *testing.T) {
 			Must(t, c.Close())
 		}
 	}
-	shows(t, m, "unreadable messages arrived")
+	shows(t, m, "sent no fleet name")
 	page, err := m.Get(t.Context(), "/")
 	Must(t, err)
 	Same(t, "findings in\n"+page, strings.Count(page, "What to do"), 0)

@@ -1,0 +1,38 @@
+package diagnosis
+
+import (
+	"testing"
+
+	"fencepost/actors/admin/survey"
+	"fencepost/actors/shard/story"
+	"fencepost/cluster/drift"
+)
+
+func TestTwoRestartsOfThePrimaryAreRoutine(t *testing.T) {
+	t.Parallel()
+	s := fleetSeenBy(1, 3, nil)
+	var sh survey.Shard
+	for _, want := range []int{0, 0, 1} {
+		sh.Stories = append(sh.Stories, story.Story{Elected: s.At})
+		var found findings
+		found.checkOutages(&sh, s)
+		if len(found) != want {
+			t.Errorf("%d restarts: %d findings", len(sh.Stories), len(found))
+		}
+	}
+}
+
+func TestNewEntryBesideAWildcardHasTimeToBeRolledOut(t *testing.T) {
+	t.Parallel()
+	s := fleetSeenBy(1, 2, nil)
+	s.Fleet.Differences = drift.Compare(s.At, []drift.Member{
+		{Name: "m01", Settings: map[string]string{drift.Databases: "*", "databases.*.dbname": "*"}},
+		{Name: "m02", Settings: map[string]string{drift.Databases: "*\nreports", "databases.*.dbname": "*", "databases.reports.dbname": "shop"}},
+	}, nil)
+	for _, want := range []Urgency{Planned, Unsafe} {
+		if got := Diagnose(s).Findings[0].Urgency; got != want {
+			t.Errorf("urgency %v, want %v", got, want)
+		}
+		s.At = s.At.Add(drift.Grace)
+	}
+}
