@@ -1,10 +1,13 @@
 package supervisor
 
 import (
+	"errors"
 	"math"
 	"os"
 	"runtime/debug"
 	"runtime/metrics"
+
+	"github.com/KimMachineGun/automemlimit/memlimit"
 )
 
 const (
@@ -30,7 +33,10 @@ func (m *memoryLimit) look() {
 		return
 	}
 	if m.looks%cgroupLooks == 0 {
-		m.cgroupBytes, _ = m.readCgroup() // Without a known limit, GOGC alone sets the pace.
+		// A known limit outlasts a failed read, because a storm of clients can use up the descriptors and the memory together.
+		if bytes, err := m.readCgroup(); err == nil || errors.Is(err, memlimit.ErrNoLimit) {
+			m.cgroupBytes = bytes
+		}
 	}
 	m.looks++
 	limit := int64(math.MaxInt64)

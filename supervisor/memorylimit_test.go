@@ -4,14 +4,18 @@ import (
 	"math"
 	"runtime"
 	"runtime/debug"
+	"syscall"
 	"testing"
+
+	"github.com/KimMachineGun/automemlimit/memlimit"
 )
 
 func TestMemoryLimitFollowsTheCgroup(t *testing.T) {
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(7 << 30))
 	var limit memoryLimit
+	var readError error
 	under := func(cgroupBytes uint64) int64 {
-		limit.readCgroup = func() (uint64, error) { return cgroupBytes, nil }
+		limit.readCgroup = func() (uint64, error) { return cgroupBytes, readError }
 		for range cgroupLooks {
 			limit.look()
 		}
@@ -26,6 +30,12 @@ func TestMemoryLimitFollowsTheCgroup(t *testing.T) {
 		t.Errorf("under 5 GiB, the limit is %d", got)
 	}
 
+	readError = syscall.EMFILE
+	if got := under(0); got != 4<<30 {
+		t.Errorf("after a failed read, the limit is %d", got)
+	}
+	readError = nil
+
 	const liveBytes = 64 << 20
 	live := make([]byte, liveBytes)
 	runtime.GC()
@@ -34,6 +44,7 @@ func TestMemoryLimitFollowsTheCgroup(t *testing.T) {
 	}
 	runtime.KeepAlive(live)
 
+	readError = memlimit.ErrNoLimit
 	if got := under(0); got != math.MaxInt64 {
 		t.Errorf("without a cgroup's limit, the limit is %d", got)
 	}
