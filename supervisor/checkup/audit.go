@@ -26,5 +26,5 @@ func aboutAudit(s *config.Shard, visits []*visit) string {
 		commands = append(commands, "ALTER ROLE that_role SET pgaudit.log = 'write, role, ddl';")
 	}
 	return fmt.Sprintf("%s logs each query of the monitor, one or more a second. To leave them out, set monitor_user to a role that nothing "+
-		"else uses, and run as a superuser: %s", logged[0].host, strings.Join(commands, " "))
+		"else uses. As a superuser on the primary, run %s Then restart Fencepost", logged[0].host, strings.Join(commands, " "))
 }
