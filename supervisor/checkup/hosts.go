@@ -112,8 +112,9 @@ func unserved(cfg *config.Config, s *config.Shard, visits []*visit) string {
 			return fmt.Sprintf("%s has system identifier %d, and system_identifier is %d", v.host, id.SystemID, s.SystemIdentifier)
 		}
 	}
+	hasOnlyStandbys := standbys > 0 && standbys == len(s.Hosts)
 	for _, name := range slices.Sorted(maps.Keys(cfg.Databases)) {
-		if db := cfg.Databases[name]; db.Shard == s.Name && db.Target == config.TargetReadWrite && standbys > 0 && standbys == len(s.Hosts) {
+		if db := cfg.Databases[name]; db.Shard == s.Name && db.Target == config.TargetReadWrite && hasOnlyStandbys {
 			return fmt.Sprintf("database %s wants a server that takes writes, and there is only a standby. %s", name, shard.StandbyAdvice)
 		}
 	}

@@ -85,7 +85,9 @@ func ReplicasOnly(r *shard.Row) bool {
 func Writers(r *shard.Row) (all []role.Observation) {
 	for i := range r.Hosts {
 		h := &r.Hosts[i]
-		if h.Last.Verdict == role.Writable && !h.Foreign && !h.Late && !h.Failure.At.After(h.Last.Asked) && !slices.ContainsFunc(all, h.Last.SameServer) {
+		stillAnswers := !h.Late && !h.Failure.At.After(h.Last.Asked)
+		takesWrites := h.Last.Verdict == role.Writable && !h.Foreign
+		if takesWrites && stillAnswers && !slices.ContainsFunc(all, h.Last.SameServer) {
 			all = append(all, h.Last)
 		}
 	}

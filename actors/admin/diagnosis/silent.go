@@ -20,7 +20,8 @@ func IsSilent(h *shard.HostRow) bool {
 
 func (d shardDiagnosis) silentHost(h *shard.HostRow) {
 	hasLostCommits := slices.ContainsFunc(d.LostCommits, func(l lost.Failover) bool { return l.From == h.Host })
-	if !serves(d.Row) || !IsSilent(h) || refusesProbe(h) || hasLostCommits {
+	hasOtherFinding := !serves(d.Row) || refusesProbe(h) || hasLostCommits
+	if !IsSilent(h) || hasOtherFinding {
 		return
 	}
 	f := d.add(Degraded, fmt.Sprintf("has a host that does not answer: %s", h.Host))
