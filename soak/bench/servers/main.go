@@ -1,5 +1,5 @@
 // Command servers measures what Fencepost's own queries cost PostgreSQL, and how soon it notices a promotion, beside the last release.
-// It fails if an aim is missed. docs/benchmarks.md describes the method.
+// It fails if an aim is missed.
 package main
 
 import (
