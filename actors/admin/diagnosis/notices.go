@@ -142,7 +142,7 @@ func (all *findings) excuseStart(s *survey.Survey) {
 }
 
 func isStarting(d *cluster.Description, now time.Time) bool {
-	isOpening := !d.Open && !d.Ready && len(d.Members) == 0
+	isOpening := !d.Ready && ownName(d) == ""
 	return isOpening || slices.ContainsFunc(d.Members, func(m cluster.MemberRow) bool { return m.Self && now.Sub(m.Since) < startTakes })
 }
 

@@ -4,7 +4,9 @@ import (
 	"testing"
 
 	"fencepost/actors/admin/survey"
+	"fencepost/actors/shard"
 	"fencepost/actors/shard/story"
+	"fencepost/cluster"
 	"fencepost/cluster/drift"
 )
 
@@ -35,4 +37,13 @@ func TestNewEntryBesideAWildcardHasTimeToBeRolledOut(t *testing.T) {
 		}
 		s.At = s.At.Add(drift.Grace)
 	}
+}
+
+// The fleet's port opens a moment before the member appears in its own list.
+func TestMemberThatDoesNotListItselfYetIsStarting(t *testing.T) {
+	t.Parallel()
+	s := &survey.Survey{Fleet: &cluster.Description{Open: true, Size: 3}, Shards: make([]survey.Shard, 1)}
+	s.Shards[0].Name = "main"
+	s.Shards[0].Row = &shard.Row{Name: "main"}
+	has(t, headlinesOf(s), "is starting", "!no primary")
 }
