@@ -125,6 +125,9 @@ func (f *fleet) nodeSeen(now time.Time, msg *nodeSeen) {
 }
 
 func (f *fleet) nodeGone(now time.Time, msg *nodeGone) {
+	if f.closing { // A member that has said goodbye gets no goodbyes, so it would take whoever leaves with it for dead.
+		return
+	}
 	m := f.roster.gone(now, msg.name)
 	if m == nil {
 		return

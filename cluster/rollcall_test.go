@@ -181,3 +181,14 @@ func TestOrdersReachWhoWasAway(t *testing.T) {
 		eventually(t, 15*time.Second, "all have resumed", func() bool { return !proxies[2].isPaused() && !proxies[0].isPaused() })
 	})
 }
+
+func TestLeavingMemberMissesNobody(t *testing.T) {
+	threeMembers(t, 3, func(t *testing.T, _ *memnet, proxies []*proxy) {
+		leaving, other := proxies[0], proxies[1].cfg
+		leaving.send(&Close{})
+		leaving.send(&nodeGone{nodeName(other.Member, other.Boot)})
+		if state := leaving.row(other.Member).State; state == Dead {
+			t.Errorf("a member that leaves at the same time is %s", state)
+		}
+	})
+}
