@@ -269,7 +269,10 @@ func FarBehind(h *shard.HostRow) bool {
 	if HostRole(h) != roleStandby || h.Lag.Astray != "" {
 		return false
 	}
-	return h.Lag.Time >= farBehindTime || h.Lag.Bytes >= farBehindBytes || h.ExceedsMaxLag
+	// Under load, even a sound standby often lacks the WAL that a new process first sees on the primary.
+	isFirstLook := h.Lag.Unbounded && h.Lag.Time < time.Second
+	isPastLimit := h.ExceedsMaxLag && !isFirstLook
+	return h.Lag.Time >= farBehindTime || h.Lag.Bytes >= farBehindBytes || isPastLimit
 }
 
 func (d shardDiagnosis) farBehind(h *shard.HostRow) {

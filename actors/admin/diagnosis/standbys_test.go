@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"fencepost/actors/shard"
+	"fencepost/actors/shard/trail"
 	"fencepost/internal/role"
 )
 
@@ -50,6 +51,22 @@ func TestFurthestAheadNamesAStandbyOfUncertainHistory(t *testing.T) {
 		r.Hosts[1].Lag.HasOtherWAL = hasOtherWAL
 		if text := furthestAhead(&r); !strings.Contains(text, "is a,") || strings.Contains(text, "b has more WAL") == hasOtherWAL {
 			t.Errorf("with other WAL %t: %q", hasOtherWAL, text)
+		}
+	}
+}
+
+func TestLagOfUnknownAgeMustLastToCount(t *testing.T) {
+	t.Parallel()
+	for lag, want := range map[trail.Lag]bool{
+		{Unbounded: true, Time: time.Millisecond}: false,
+		{Unbounded: true, Time: 2 * time.Second}:  true,
+		{Unbounded: true, Bytes: farBehindBytes}:  true,
+		{Time: 200 * time.Millisecond}:            true,
+	} {
+		h := shard.HostRow{Lag: lag, ExceedsMaxLag: true}
+		h.Last = role.Observation{Verdict: role.InRecovery, Asked: time.Now()}
+		if FarBehind(&h) != want {
+			t.Errorf("%+v: far behind is not %t", lag, want)
 		}
 	}
 }
