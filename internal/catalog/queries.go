@@ -12,18 +12,20 @@ const firstUserOID = 16384
 // The queries take locks on catalogs alone, and need no privilege. They have no joins, so that no setting of the planner makes them slow,
 // and no backslashes. The statements of one Query are one transaction, which ends with it whether it fails or not.
 
-// prologue takes the connection's settings out of play.
+// prologue takes the connection's settings out of play. Most share one statement, because an audit log has a line for each statement.
 const prologue = `SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY /* fencepost: catalog */;SET LOCAL statement_timeout = 0;` +
-	`SET LOCAL lock_timeout = '1s';SET LOCAL search_path = pg_catalog, pg_temp;SET LOCAL jit = off;SET LOCAL max_parallel_workers_per_gather = 0;` +
-	`SET LOCAL enable_indexscan = on;SET LOCAL enable_hashagg = on;SET LOCAL enable_sort = off;` +
-	`SET LOCAL work_mem = '32MB';SET LOCAL client_min_messages = warning;` +
-	`SELECT '-', set_config('transaction_timeout', '0', true) WHERE current_setting('transaction_timeout', true) <> '0';`
+	`SET LOCAL lock_timeout = '1s';SET LOCAL search_path = pg_catalog, pg_temp;SET LOCAL jit = off;` +
+	`SELECT '-', set_config('max_parallel_workers_per_gather', '0', true), set_config('enable_indexscan', 'on', true), ` +
+	`set_config('enable_hashagg', 'on', true), set_config('enable_sort', 'off', true), ` +
+	`set_config('work_mem', '32MB', true), set_config('client_min_messages', 'warning', true), ` +
+	`CASE WHEN current_setting('transaction_timeout', true) <> '0' THEN set_config('transaction_timeout', '0', true) END;`
 
 // epilogue shows that the answer is whole, and has the microseconds that it took the server.
 const epilogue = `SELECT 'Z', (1e6 * date_part('epoch', clock_timestamp() - statement_timestamp()))::int8`
 
 // The kinds of rows, which their first column has.
 const (
+	rowPrologue   = '-'
 	rowSource     = 'F'
 	rowChecksum   = 'H'
 	rowSection    = 'C'

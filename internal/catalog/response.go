@@ -52,6 +52,7 @@ func (a *response) receive(server Connection, sql string) error {
 
 func (a *response) take(columns [][]byte) error {
 	switch r := row(columns); r.letter(0) {
+	case rowPrologue:
 	case rowSource:
 		a.source = serverProcess{version: r.oid(1), started: r.text(3)}
 		a.login = string(r.at(2))
