@@ -47,7 +47,10 @@ func (w *world) inquired(by *process, xid uint64, i *inquiry) {
 		isOvertaken := t.inquiry != nil && i.sent.Before(t.inquiry.sent)
 		// A write that runs again on a promoted server may get the same ID. Later inquiries are about that second run.
 		ranAgain := slices.ContainsFunc(w.byXID[xid][n+1:], func(next *transaction) bool { return next.text == t.text })
-		isSettled := isOver || ranAgain
+		// If the second run has another ID, a later inquiry about the first ID concerns whichever write got that one next.
+		commits := w.wrote[t.text]
+		hasCommittedAgain := t.hasMetSuccessor() && len(commits) > 1 && commits[len(commits)-1].transaction != t
+		isSettled := isOver || ranAgain || hasCommittedAgain
 		if t.from == by && !isSettled && !isOvertaken {
 			t.inquiry = i
 		}
