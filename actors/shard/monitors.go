@@ -33,8 +33,7 @@ type watched struct {
 	ban     ban
 	// detached: by that answer it has no receiver, and nothing to replay.
 	detached  bool
-	asked     time.Time     // that answer …
-	took      time.Duration // … which came so much later
+	asked     time.Time // when that answer was asked for
 	probePace Pace
 	rests     bool // it is asked seldom, or has not answered since it was: see rest
 	// refusedBesideLiving is set when the monitor's reconnect was refused while other connections to the host lived, until it is answered again.

@@ -10,7 +10,7 @@ const (
 	slowBecomesUsual = 24 * time.Hour
 )
 
-// Pace compares the last probes of a host with the earlier ones. It serves only the diagnosis.
+// Pace compares the last probes of a host with the earlier ones.
 type Pace struct {
 	// Usual is the duration of the quickest probe.
 	Usual time.Duration
@@ -31,4 +31,11 @@ func (p *Pace) note(asked time.Time, took time.Duration) {
 	default:
 		p.SlowProbes++
 	}
+}
+
+// isNear reports whether a host answers soon enough to be left to rest. It overlooks a few slow answers, because idle shards probe at the
+// same moments and so delay each other. More probes would only add to that.
+func (p *Pace) isNear() bool {
+	const overlooked = 3
+	return p.Usual < nearby && p.SlowProbes <= overlooked
 }

@@ -16,3 +16,14 @@ func TestPaceCountsSlowProbesInARow(t *testing.T) {
 		}
 	}
 }
+
+func TestFewSlowProbesLeaveAHostNear(t *testing.T) {
+	var p Pace
+	p.note(time.Now(), time.Millisecond)
+	for slow, want := range []bool{true, true, true, true, false} {
+		if p.isNear() != want {
+			t.Errorf("after %d slow probes, near is not %t", slow, want)
+		}
+		p.note(time.Now(), 50*time.Millisecond)
+	}
+}

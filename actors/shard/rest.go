@@ -85,7 +85,7 @@ func (r *rest) step(ctx actor.Context, now time.Time, calm bool, m *monitors, li
 		case !quiet:
 			w.rests = w.rests && (wakes || w.asked.Before(r.woken)) && now.Before(r.woken.Add(wakeLimit))
 		case w.kind == monitor.Up:
-			near := w.took < nearby
+			near := w.probePace.isNear()
 			w.rests, r.closed = near && published, r.closed || near
 		}
 		r.closed = r.closed || w.rests
@@ -105,6 +105,6 @@ func (r *rest) next() time.Time {
 
 // timed notes when a probe was asked, and how long its answer took.
 func (w *watched) timed(o role.Observation) {
-	w.asked, w.took = o.Asked, o.Answered.Sub(o.Asked)
-	w.probePace.note(w.asked, w.took)
+	w.asked = o.Asked
+	w.probePace.note(o.Asked, o.Answered.Sub(o.Asked))
 }
