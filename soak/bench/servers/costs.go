@@ -122,26 +122,41 @@ func catalogReads(ctx context.Context, l *beside.Lab, binary string) []figure {
 	}
 }
 
-// idleShards gives one member 50 shards, which all list the same three servers.
-func idleShards(ctx context.Context, l *beside.Lab, binary string) []figure {
-	c := startCluster(ctx, l, "none")
-	defer stopCluster(c)
-	f := layFleet(ctx, l, binary, c, 1, func(s product.Settings) {
-		first, _ := s["shards"]["main"].(product.Section)
-		for i := range 49 {
-			name := fmt.Sprint("shard", i)
-			shard := maps.Clone(first)
-			shard["state_file"] = name + ".state"
-			s["shards"][name] = shard
-			s["databases"][name] = product.Section{"shard": name, "dbname": app}
-		}
-	})
-	defer f.kill()
-	try.To(product.StartAll(ctx, f))
+// idleShards lets both programs run at once, and measures them in short turns, because an idle process's cost drifts with the machine.
+func idleShards(ctx context.Context, l *beside.Lab, binaries arms[string]) []figure {
+	const turns, period = 5, 6 * time.Second
+	var measures []func() usage
+	for _, binary := range []string{binaries.present, binaries.released} {
+		c := startCluster(ctx, l, "none")
+		defer stopCluster(c)
+		f := layFleet(ctx, l, binary, c, 1, addShards)
+		defer f.kill()
+		try.To(product.StartAll(ctx, f))
+		measures = append(measures, func() usage { return observe(ctx, c, f, period) })
+	}
 	try.To(poll.For(ctx, untilIdle))
-	u := observe(ctx, c, f, 30*time.Second)
-	return []figure{
-		{name: "% of a core on the member", value: u.members, aim: 3},
-		{name: "% of a core on the servers", value: u.servers, aim: 5},
+	member := figure{name: "% of a core on the member", aim: 3}
+	servers := figure{name: "% of a core on the servers", aim: 5}
+	for range turns {
+		present := measures[0]()
+		released := measures[1]()
+		member.value += present.members / turns
+		member.released += released.members / turns
+		servers.value += present.servers / turns
+		servers.released += released.servers / turns
+	}
+	return []figure{member, servers}
+}
+
+// addShards makes 50 shards, which all list the same three servers.
+func addShards(s product.Settings) {
+	first, _ := s["shards"]["main"].(product.Section)
+	delete(first, "max_lag_time") // With it, the release does not slow its probes down. The other scenes show that.
+	for i := range 49 {
+		name := fmt.Sprint("shard", i)
+		shard := maps.Clone(first)
+		shard["state_file"] = name + ".state"
+		s["shards"][name] = shard
+		s["databases"][name] = product.Section{"shard": name, "dbname": app}
 	}
 }

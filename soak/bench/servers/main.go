@@ -22,7 +22,7 @@ var scenes = []scene{
 	{"members-3", inTurn(probes(3))},
 	{"members-12", inTurn(probes(12))},
 	{"catalogs", inTurn(catalogReads)},
-	{"shards", inTurn(idleShards)},
+	{"shards", idleShards},
 	{"promotion-3", sideBySide(3, mistakenPromotion)},
 	{"promotion-12", sideBySide(12, mistakenPromotion)},
 	{"failover-3", sideBySide(3, failover)},
