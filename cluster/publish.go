@@ -139,7 +139,8 @@ func (f *fleet) publishFloorClaim(ctx actor.Context, now time.Time, msg *Publish
 	f.generation(ctx, now, msg.Shard, msg.Floor.Generation, nil)
 	var last evidence.Record
 	f.store.locked(func(t *evidence.Table) { last, _ = t.Get(r.Key) })
-	if r.Started = msg.Started; last.Floor == r.Floor && last.Started.Equal(r.Started) {
+	r.Started = msg.Started
+	if last.Floor == r.Floor && last.Started.Equal(r.Started) && !r.At.After(last.At) {
 		return
 	}
 	f.spread(now, r, true)

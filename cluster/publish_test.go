@@ -72,3 +72,17 @@ func TestOwnClaimComesBackAfterARename(t *testing.T) {
 		closeAll(proxies)
 	})
 }
+
+// A claim from before a FORGET is void, so the same claim with a later sighting is news.
+func TestClaimIsRepeatedWithALaterSighting(t *testing.T) {
+	threeMembers(t, 3, func(t *testing.T, _ *memnet, proxies []*proxy) {
+		for range 2 {
+			seen := time.Now()
+			proxies[0].send(&PublishFloorClaim{Shard: "main", Host: "10.0.0.1:5432", Floor: role.Floor{SystemID: 7, Timeline: 2}, At: seen})
+			time.Sleep(5 * time.Second)
+			if !has(proxies[1].shard, func(c *PeerFloorClaim) bool { return seen.Sub(c.FloorClaim.Record.At) < time.Second }) {
+				t.Errorf("the sighting of %s has not arrived", seen)
+			}
+		}
+	})
+}

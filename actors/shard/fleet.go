@@ -27,6 +27,7 @@ type peers struct {
 	judges       bool                  // there is something of others to judge
 
 	ownOrderAt    time.Time // when the last FORGET was given on this member's own console
+	tookOverAt    time.Time // when another member's generation was last adopted
 	barsPublished time.Time // see publishSilentBars
 }
 
@@ -55,6 +56,7 @@ func (a *decider) conclusionsAbout(o role.Observation) conclusions {
 type claimed struct {
 	floor   role.Floor
 	started time.Time
+	seen    time.Time
 }
 
 // publishEvery is how often the others are sent what has not changed.
@@ -130,9 +132,13 @@ func (p *peers) unclaimed(m *election.Machine) (news []*cluster.PublishFloorClai
 		return p.unclaimedInDispute(m)
 	}
 	claim := func(h role.Host, at, started time.Time) {
-		if last := p.claimed[h]; last.floor != own || !started.IsZero() && !started.Equal(last.started) {
+		last := p.claimed[h]
+		hasRestarted := !started.IsZero() && !started.Equal(last.started)
+		// A FORGET that this member has missed voids its earlier sightings for the others, who must know where it still writes.
+		mayBeVoid := h == v.Elected && !last.seen.After(p.tookOverAt) && at.After(p.tookOverAt)
+		if last.floor != own || hasRestarted || mayBeVoid {
 			maps.DeleteFunc(p.claimed, func(_ role.Host, c claimed) bool { return c.floor != own })
-			p.claimed[h] = claimed{own, started}
+			p.claimed[h] = claimed{own, started, at}
 			news = append(news, &cluster.PublishFloorClaim{Host: h, Floor: own, At: at, Started: started})
 		}
 	}
@@ -154,7 +160,7 @@ func (p *peers) unclaimedInDispute(m *election.Machine) (news []*cluster.Publish
 		if last := p.claimed[o.Host]; last.floor == floor && last.started.Equal(o.Started) {
 			continue
 		}
-		p.claimed[o.Host] = claimed{floor, o.Started}
+		p.claimed[o.Host] = claimed{floor, o.Started, o.Asked}
 		news = append(news, &cluster.PublishFloorClaim{Host: o.Host, Floor: floor, At: o.Asked, Started: o.Started})
 	}
 	return news
@@ -227,6 +233,7 @@ func (a *decider) judge(now time.Time, e evidence.Event) {
 			a.logTransition(now, level, "isolated", "", why)
 			a.stale = true
 		case evidence.TakeOver:
+			a.mem.peers.tookOverAt = now
 			a.elect(now, now, election.TakeOver{Generation: e.Generation})
 		case evidence.Forget:
 			a.mem.history.counts.Forgets++
