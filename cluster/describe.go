@@ -118,11 +118,13 @@ func (f *fleet) outOfContact(now time.Time, e roll.Entry) *member {
 	if known != nil {
 		m = *known
 	}
+	// A goodbye comes by a stream, which memberlist's own word of the departure can overtake.
+	awaitsGoodbye := m.Draining && now.Sub(m.since) < leaveTimeout
 	m.since = e.At
 	switch {
 	case e.HasLeft():
 		m.state = Left
-	case known == nil && now.Before(f.arriving[e.Boot]):
+	case known == nil && now.Before(f.arriving[e.Boot]), awaitsGoodbye:
 		m.state = Alive
 	default:
 		m.state = Dead

@@ -192,3 +192,18 @@ func TestLeavingMemberMissesNobody(t *testing.T) {
 		}
 	})
 }
+
+func TestGoodbyeMayBeOvertaken(t *testing.T) {
+	threeMembers(t, 3, func(t *testing.T, _ *memnet, proxies []*proxy) {
+		staying, leaving := proxies[0], proxies[1].cfg
+		proxies[1].send(&SetDraining{true})
+		eventually(t, time.Minute, "the drain is known", func() bool { return staying.row(leaving.Member).Draining })
+		staying.send(&nodeGone{nodeName(leaving.Member, leaving.Boot)})
+		for _, want := range []State{Alive, Dead} {
+			if state := staying.row(leaving.Member).State; state != want {
+				t.Errorf("it is %s, not %s", state, want)
+			}
+			time.Sleep(leaveTimeout)
+		}
+	})
+}
