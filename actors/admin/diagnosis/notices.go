@@ -134,7 +134,8 @@ func (all *findings) excuseStart(s *survey.Survey) {
 	before := len(*all)
 	*all = slices.DeleteFunc(*all, func(f *Finding) bool {
 		isUntried := func(sh survey.Shard) bool { return sh.Name == f.Shard && awaitsFirstAnswers(sh.Row) }
-		return isAboutMissing(f) || f.stopsShard && slices.ContainsFunc(s.Shards, isUntried)
+		mayNeedAnswers := f.stopsShard || f.stopsReads // A standby's first answer does not show whether it follows the primary.
+		return isAboutMissing(f) || mayNeedAnswers && slices.ContainsFunc(s.Shards, isUntried)
 	})
 	if len(*all) < before {
 		all.addNotice("This process is starting").fact("It is looking for the other members and for its primaries.")

@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"testing"
+	"time"
 
 	"fencepost/actors/admin/survey"
 	"fencepost/actors/shard"
@@ -46,4 +47,20 @@ func TestMemberThatDoesNotListItselfYetIsStarting(t *testing.T) {
 	s.Shards[0].Name = "main"
 	s.Shards[0].Row = &shard.Row{Name: "main"}
 	has(t, headlinesOf(s), "is starting", "!no primary")
+}
+
+// Without pg_monitor, a standby shows its old timeline for minutes after a failover. Only its next answers show that it follows.
+func TestStartingMemberCallsNoStandbyLeftBehind(t *testing.T) {
+	t.Parallel()
+	for age, want := range map[time.Duration]string{0: "!left behind", startTakes: "left behind"} {
+		s := &survey.Survey{At: time.Now(), Shards: make([]survey.Shard, 1)}
+		s.Fleet = &cluster.Description{Open: true, Alive: 1, Members: []cluster.MemberRow{{Member: "a", Self: true, Since: s.At.Add(-age)}}}
+		standby := shard.HostRow{ReadsWhy: "it is on timeline 1"}
+		standby.Lag.Astray = standby.ReadsWhy
+		row := &shard.Row{Name: "main", Hosts: []shard.HostRow{standby}}
+		row.View.Elected = "10.0.0.1:5432"
+		s.Shards[0].Name = "main"
+		s.Shards[0].Row = row
+		has(t, headlinesOf(s), want)
+	}
 }
