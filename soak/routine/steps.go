@@ -99,7 +99,7 @@ func (l *lab) upgrade(ctx context.Context) {
 }
 
 // takeOver follows "Restarting on the same port" in docs/fleet.md. That needs so_reuseport, which changes how a process stops. So only a
-// new member gets that setting, and the oldest one makes room for it.
+// new member gets that setting, and it stops at the end. At the next reload it would rightly ask for a restart.
 func (l *lab) takeOver(ctx context.Context) {
 	l.edit(product.Settings{"fencepost": {"so_reuseport": true}})
 	l.addMembers(ctx, 1)
@@ -117,8 +117,9 @@ func (l *lab) takeOver(ctx context.Context) {
 		return len(m.Lines(began, `"message":"listening"`)) > 0
 	})
 	try.To(old.Signal(syscall.SIGTERM))
-	l.removeMembers(ctx, l.members[0])
 	l.awaitExit(ctx, old)
+	l.awaitFleet(ctx)
+	l.removeMembers(ctx, m)
 	l.edit(product.Settings{"fencepost": {"so_reuseport": false}})
 }
 
