@@ -5,8 +5,11 @@ const $ = (selector) => document.querySelector(selector);
 function morph(old, next) {
   const children = [...next.childNodes];
   children.forEach((to, i) => {
-    const from = old.childNodes[i];
-    if (!from) return old.append(to);
+    // The findings reorder the sections. Each keeps its element, so that what the reader has opened stays open.
+    const rest = [...old.childNodes].slice(i);
+    const from = rest.find((node) => (node.id ?? "") === (to.id ?? ""));
+    if (!from) return old.insertBefore(to, rest[0]);
+    if (from !== rest[0]) rest[0].before(from);
     if (from.isEqualNode(to)) return;
     if (from.nodeName !== to.nodeName || !to.attributes) return from.replaceWith(to);
     if (from.chosen) to.open = from.open;
