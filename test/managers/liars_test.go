@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -27,13 +28,15 @@ func TestLiars(t *testing.T) {
 	const obeyed = 5 // the first lies cannot be told from the truth
 	for i, lie := range strings.Fields("standby vacancy switchover flapping death unknown foreign older half endless redirect") {
 		t.Run(lie, func(t *testing.T) {
-			r, from := newRig(t), time.Now().Add(5*time.Second)
+			r := newRig(t)
+			var liesFrom atomic.Pointer[time.Time]
+			liesFrom.Store(new(time.Now().Add(time.Hour))) // Fencepost must first have heard the truth, however slowly it starts.
 			r.hosts = []string{c.Nodes[0].Addr(), c.Nodes[1].Addr()}
 			r.whole()
 			manager := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
 				pages := map[string]string{"/cluster": standby, "/history": "[[1]]", "/config": "{}"}
 				id := "SELECT system_identifier FROM pg_control_system()"
-				switch since := time.Since(from); {
+				switch since := time.Since(*liesFrom.Load()); {
 				case since < 0, lie == "flapping" && since/time.Second%2 == 1:
 					pages["/cluster"] = truth
 				case lie == "vacancy":
@@ -65,6 +68,8 @@ func TestLiars(t *testing.T) {
 			r.more = fmt.Sprintf("[shards.main]\nhosts = [%q, %q]\nsource_ttl = '%v'\nfailover_policy = 'refuse'", r.hosts[0], r.hosts[1], ttl)
 			a := r.arm("source", product.Section{"url": "patroni+" + manager.URL, "ca_file": ca})
 			r.names(a, r.hosts[0])
+			from := time.Now().Add(time.Second)
+			liesFrom.Store(&from)
 			if poll.At(from, nil); i < obeyed {
 				poll.At(from.Add(ttl+time.Second), nil)
 			}
