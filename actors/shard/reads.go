@@ -190,9 +190,12 @@ func (s reads) contested(rows []election.HostRow, primary role.Observation) bool
 }
 
 // promoted are the hosts that are out of recovery.
-func promoted(rows []election.HostRow) (hosts []string) {
+func promoted(rows []election.HostRow, before []string) (hosts []string) {
 	for _, row := range rows {
-		if row.Last.Verdict.OutOfRecovery() {
+		// FORGET and a standstill drop all answers. A host that hangs gives no new one, and its readers must still be moved.
+		awaitsAnswer := row.Last.Asked.IsZero() && row.Role != election.Any
+		wasPromoted := awaitsAnswer && slices.Contains(before, string(row.Host))
+		if row.Last.Verdict.OutOfRecovery() || wasPromoted {
 			hosts = append(hosts, string(row.Host))
 		}
 	}
