@@ -181,6 +181,12 @@ func (r *rig) whole() (primary int) {
 	r.Helper()
 	r.until("a whole cluster", func() bool {
 		primary = (primary + 1) % len(r.hosts)
+		// An old primary that has just thawed still lists its standbys, although one of them was promoted.
+		for i, host := range r.hosts {
+			if i != primary && r.sql(host, "postgres", "SELECT pg_is_in_recovery()") != "t" {
+				return false
+			}
+		}
 		return r.sql(r.hosts[primary], "postgres", "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming' AND replay_lsn IS NOT NULL; "+schema) == strconv.Itoa(len(r.hosts)-1)
 	})
 	return primary
