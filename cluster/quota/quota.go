@@ -43,7 +43,8 @@ const (
 	// closingTime is how long a member may be above its share before the others stop counting on those connections.
 	closingTime = time.Second
 	// startTime is how long a new process waits for the others to make room, before it takes one connection anyway.
-	startTime = 3 * time.Second
+	// Its first clients wait as long. With only a second, the simulation finds restarts that exceed the limit.
+	startTime = answerTime
 )
 
 // Fleet is what a member knows of the fleet from its settings and its roll.

@@ -317,7 +317,7 @@ func TestEveryMemberGetsOne(t *testing.T) {
 	busy.pinned = w.limit
 	newcomer := w.start()
 	w.loadAll()
-	w.run(4 * second)
+	w.run(2 * second)
 	if held := newcomer.held[w.primary]; held != 1 {
 		t.Errorf("beside a member that closes nothing, a newcomer has %d connections", held)
 	}
