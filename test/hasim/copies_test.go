@@ -367,7 +367,13 @@ func (w *world) acceptable(p *server, since time.Time) *process {
 // With world.mu held.
 func (s *server) mayHaveLost() bool {
 	rival := func(other *server) bool {
-		return other != s && slices.ContainsFunc(other.truth, func(t truth) bool { return !t.id.InRecovery && t.id.Timeline == s.id.Timeline })
+		first := slices.IndexFunc(other.truth, func(t truth) bool { return !t.id.InRecovery && t.id.Timeline == s.id.Timeline })
+		if first < 0 {
+			return false
+		}
+		// A primary that is rebuilt on an earlier timeline and promoted again lacks its own commits.
+		wasRebuilt := slices.ContainsFunc(other.truth[first:], func(t truth) bool { return t.id.Timeline < s.id.Timeline })
+		return other != s || wasRebuilt
 	}
 	return s.withdrawn == s.id.Timeline || slices.ContainsFunc(s.w.servers, rival)
 }

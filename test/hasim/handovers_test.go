@@ -101,6 +101,7 @@ func TestPastHistoriesWithHandovers(t *testing.T) {
 		{seed: 110001068},                       // a repeated write left its first ID to another client, and a twin that had the first run was elected
 		{seed: 111002601},                       // a member learnt of a new generation without its FORGET, and its claim from before that stayed void
 		{seed: 112000975},                       // FORGET made a promoted server that hung neither a rival nor a silent standby, so a read went on waiting
+		{seed: 113004685},                       // a primary was rebuilt without its commits, and got its timeline again
 		{seed: 91001598},                        // FORGET put the last primary on hold, and a session went on writing to it
 		{seed: 92000192},                        // the last primary became a standby of its own history, which ended a bar
 		{seed: 91001006},                        // a late state file bars the elected copy
