@@ -101,4 +101,7 @@ func (l *lab) finishStage(ctx context.Context) {
 		l.checkAlerts(ctx)
 	}
 	l.say("  %s", l.record.finish(pages, l.countLogins()))
+	for _, problem := range l.record.problemsOfStage() {
+		l.say("    problem: %s", problem)
+	}
 }

@@ -60,6 +60,13 @@ func (r *record) problems() (p figures.Problems) {
 	return append(p, r.problemsWithLimit()...)
 }
 
+// problemsOfStage lets a long run show the current stage's problems without waiting for the verdict.
+func (r *record) problemsOfStage() figures.Problems {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.current().problems(r.clients)
+}
+
 func (r *record) problemsWithLimit() (p figures.Problems) {
 	if r.limit == 0 {
 		return nil
