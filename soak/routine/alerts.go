@@ -32,7 +32,7 @@ func (l *lab) startPrometheus(ctx context.Context) {
 	try.To(os.WriteFile(settings, fmt.Appendf(nil, prometheusSettings, rules, l.targetsFile()), 0o600))
 	argv := try.Get(debian.From(ctx, l.dir, debian.Prometheus, "bookworm"))
 	argv = append(argv, "--config.file", settings, "--storage.tsdb.path", filepath.Join(l.dir, "series"), "--web.listen-address", l.prometheus)
-	process := try.Get(program.Start(program.Command{Name: "prometheus", Argv: argv, Log: filepath.Join(l.dir, "prometheus.log")}))
+	process := try.Get(program.Start(program.Command{Name: "prometheus", Argv: argv, Log: filepath.Join(l.dir, "prometheus.log"), Session: true}))
 	l.atClose(process.Kill)
 	await(ctx, "Prometheus is ready", func() bool { return strings.Contains(program.ReadLog(process.Log()), "Server is ready") })
 }

@@ -56,6 +56,7 @@ func (l *lab) startBouncers(ctx context.Context) {
 			Password: l.password,
 			More:     fmt.Sprintf(bouncerSettings, certificate.Cert, certificate.Key, sessionDatabase, primary.Host, primary.Port, mainDatabase),
 			As:       account,
+			Session:  true,
 		}}
 		l.bouncers = append(l.bouncers, b)
 		l.startBouncer(ctx, b)

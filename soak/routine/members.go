@@ -102,6 +102,7 @@ func (l *lab) lay(m *member, binary string) {
 		Env:       program.Environ("PG", "GOGC", "MEMBER_"),
 		Dir:       l.dir,
 		SharesDir: true,
+		Session:   true,
 	}
 	for name, value := range m.variables {
 		config.Env = append(config.Env, fmt.Sprintf("%s=%v", name, value))

@@ -18,5 +18,5 @@ func Start(argv []string, dir, conf string, as *syscall.Credential) (*program.Pr
 		return nil, err
 	}
 	argv = slices.Concat(argv, []string{"-db", "-f", file})
-	return program.Start(program.Command{Name: "haproxy", Argv: argv, Dir: dir, Log: filepath.Join(dir, "haproxy.log"), As: as})
+	return program.Start(program.Command{Name: "haproxy", Argv: argv, Dir: dir, Log: filepath.Join(dir, "haproxy.log"), As: as, Session: true})
 }

@@ -27,6 +27,7 @@ type Config struct {
 	More     string   // lines of [pgbouncer], and other sections behind them
 	Env      []string
 	As       *syscall.Credential
+	Session  bool // see program.Command
 
 	MoreUsers []string // who may log in like User
 }
@@ -38,7 +39,7 @@ func Start(c Config) (*program.Process, error) {
 		return nil, err
 	}
 	return program.Start(program.Command{Name: c.Name, Argv: append(slices.Clone(c.Argv), file), Env: c.Env, Dir: c.Dir,
-		Log: filepath.Join(c.Dir, c.Name+".log"), As: c.As})
+		Log: filepath.Join(c.Dir, c.Name+".log"), As: c.As, Session: c.Session})
 }
 
 // Write writes its settings and returns their file.

@@ -89,11 +89,12 @@ func startExternal(c Config, interpreter []string, source string, env ...string)
 	env = append(env, fmt.Sprint("CONFIGURED=", c.Configured), fmt.Sprint("WORK_MS=", c.WorkTime.Milliseconds()), "SLOW_SQL="+c.SlowSQL)
 	e := &external{requests: requests}
 	e.process, err = program.Start(program.Command{
-		Name: c.Application,
-		Argv: append(interpreter, filepath.Join(dir, "apps", source)),
-		Env:  slices.Concat(program.Environ("PG"), c.environment(), env),
-		In:   input,
-		Line: e.deliver,
+		Name:    c.Application,
+		Argv:    append(interpreter, filepath.Join(dir, "apps", source)),
+		Env:     slices.Concat(program.Environ("PG"), c.environment(), env),
+		In:      input,
+		Line:    e.deliver,
+		Session: true,
 	})
 	if err != nil {
 		requests.Close()
