@@ -18,7 +18,10 @@ import (
 	"fencepost/soak/rig/try"
 )
 
-const trials = 15
+const (
+	trials     = 15
+	smallFleet = 3
+)
 
 // event is a promotion, and the moment that a writer's acknowledgements show of it.
 type event struct {
@@ -46,13 +49,13 @@ var (
 	}
 )
 
-// sideBySide lets a fleet of each program watch the same events. The aim is the release's mean, plus the noise of the comparison.
-func sideBySide(size int, e event) func(context.Context, *beside.Lab, arms[string]) []figure {
+// compareTimes repeats an event for a fleet of each program. The aim is the release's mean, plus the noise of the comparison.
+func compareTimes(size int, e event) func(context.Context, *beside.Lab, arms[string]) []figure {
 	return func(ctx context.Context, l *beside.Lab, binaries arms[string]) []figure {
 		result := figure{name: e.figure}
 		var meanSquare float64
 		for range trials {
-			ms := e.play(ctx, l, binaries, size)
+			ms := e.trial(ctx, l, binaries, size)
 			fmt.Printf("  %.0f/%.0f", ms.present, ms.released)
 			difference := ms.present - ms.released
 			result.value += ms.present / trials
@@ -67,12 +70,26 @@ func sideBySide(size int, e event) func(context.Context, *beside.Lab, arms[strin
 	}
 }
 
-func (e event) play(ctx context.Context, l *beside.Lab, binaries arms[string], size int) (ms arms[float64]) {
+// trial lets two small fleets watch the same event, which removes its noise. Two large ones would mostly wait for a processor.
+func (e event) trial(ctx context.Context, l *beside.Lab, binaries arms[string], size int) (ms arms[float64]) {
+	if size <= smallFleet {
+		both := e.play(ctx, l, size, binaries.present, binaries.released)
+		return arms[float64]{both[0], both[1]}
+	}
+	ms.present = e.play(ctx, l, size, binaries.present)[0]
+	ms.released = e.play(ctx, l, size, binaries.released)[0]
+	return ms
+}
+
+// play stages the event once, and returns the figure for a fleet of each program.
+func (e event) play(ctx context.Context, l *beside.Lab, size int, binaries ...string) (ms []float64) {
 	c := startCluster(ctx, l, "none")
 	defer stopCluster(c)
-	present := layFleet(ctx, l, binaries.present, c, size, nil)
-	released := layFleet(ctx, l, binaries.released, c, size, nil)
-	all := slices.Concat(present, released)
+	var fleets []fleet
+	for _, binary := range binaries {
+		fleets = append(fleets, layFleet(ctx, l, binary, c, size, nil))
+	}
+	all := slices.Concat(fleets...)
 	defer all.kill()
 	try.To(product.StartAll(ctx, all))
 
@@ -80,10 +97,11 @@ func (e event) play(ctx context.Context, l *beside.Lab, binaries arms[string], s
 	var writers sync.WaitGroup
 	defer writers.Wait()
 	defer stop()
-	var writes arms[figures.List[time.Time]]
-	writers.Go(func() { write(writing, present[0], &writes.present) })
-	writers.Go(func() { write(writing, released[0], &writes.released) })
-	try.To(poll.EventuallyIn(ctx, func() (bool, error) { return len(writes.present.All()) > 0 && len(writes.released.All()) > 0, nil }))
+	writes := make([]figures.List[time.Time], len(fleets))
+	for i, f := range fleets {
+		writers.Go(func() { write(writing, f[0], &writes[i]) })
+		try.To(poll.EventuallyIn(ctx, func() (bool, error) { return len(writes[i].All()) > 0, nil }))
+	}
 	try.To(poll.For(ctx, time.Second+rand.N(time.Second/2)))
 
 	if e.killsPrimary {
@@ -93,8 +111,9 @@ func (e event) play(ctx context.Context, l *beside.Lab, binaries arms[string], s
 	began := time.Now()
 	try.To(c.Standbys()[0].Promote(ctx))
 	try.To(poll.For(ctx, time.Second))
-	ms.present = figures.Milliseconds(e.moment(writes.present.All(), began).Sub(began))
-	ms.released = figures.Milliseconds(e.moment(writes.released.All(), began).Sub(began))
+	for i := range writes {
+		ms = append(ms, figures.Milliseconds(e.moment(writes[i].All(), began).Sub(began)))
+	}
 	return ms
 }
 

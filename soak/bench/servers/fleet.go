@@ -65,7 +65,7 @@ func layFleet(ctx context.Context, l *beside.Lab, binary string, c *pgcluster.Cl
 		if edit != nil {
 			edit(settings)
 		}
-		f = append(f, try.Get(product.Lay(product.Config{Program: binary, Dir: dir, Settings: settings})))
+		f = append(f, try.Get(product.Lay(product.Config{Program: binary, Dir: dir, Settings: settings, Session: true})))
 	}
 	return f
 }

@@ -23,9 +23,9 @@ var scenes = []scene{
 	{"members-12", inTurn(probes(12))},
 	{"catalogs", inTurn(catalogReads)},
 	{"shards", idleShards},
-	{"promotion-3", sideBySide(3, mistakenPromotion)},
-	{"promotion-12", sideBySide(12, mistakenPromotion)},
-	{"failover-3", sideBySide(3, failover)},
+	{"promotion-3", compareTimes(3, mistakenPromotion)},
+	{"promotion-12", compareTimes(12, mistakenPromotion)},
+	{"failover-3", compareTimes(3, failover)},
 }
 
 // arms has one value for this tree and one for the last release.
