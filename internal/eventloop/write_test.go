@@ -121,9 +121,14 @@ type proxy struct {
 	peer    map[*Conn]*Conn
 	maxHeld int
 	ended   chan error
+
+	readsWhilePaused int
 }
 
 func (p *proxy) OnData(c *Conn, b []byte) {
+	if c.Paused() {
+		p.readsWhilePaused++
+	}
 	to := p.peer[c]
 	if !to.Write(b) {
 		c.Pause()
@@ -140,7 +145,7 @@ func (p *proxy) OnClosed(c *Conn, err error) {
 }
 
 // Pitfalls 1 and 2: only the source of the bytes that are stuck is paused, the other direction flows, and a queue holds
-// no more than the read that overfilled it.
+// no more than the read that overfilled it, behind one small write that a batch had accepted before it found the socket full.
 func TestPauseOnlyTheSource(t *testing.T) {
 	rigs(t, Options{}, func(t *testing.T, r *rig) {
 		p := &proxy{peer: map[*Conn]*Conn{}}
@@ -165,8 +170,11 @@ func TestPauseOnlyTheSource(t *testing.T) {
 			t.Fatal("the bytes arrived changed")
 		}
 		r.on(func() {
-			if p.maxHeld > bufferSize {
+			if p.maxHeld > smallWrite+bufferSize {
 				t.Errorf("%d bytes were queued", p.maxHeld)
+			}
+			if p.readsWhilePaused > 0 {
+				t.Errorf("a paused source delivered %d reads", p.readsWhilePaused)
 			}
 			if a.Paused() || r.l.(*loop).count.QueuedBytes != 0 {
 				t.Errorf("paused %v, %d bytes queued at the end", a.Paused(), r.l.(*loop).count.QueuedBytes)
