@@ -133,11 +133,15 @@ func (f *fleet) nodeGone(now time.Time, msg *nodeGone) {
 		return
 	}
 	f.store.locked(func(t *evidence.Table) { t.Left(now, m.Boot) })
-	f.cfg.Log.Info().Str("member", m.Member).Stringer("addr", m.node.addr).Stringer("state", m.state).Msg("fleet: member gone")
+	f.logGone(m)
 	f.forsake(m)
 	f.rounds.hurry(now)
 	f.arm(now)
 	f.recount()
+}
+
+func (f *fleet) logGone(m *member) {
+	f.cfg.Log.Info().Str("member", m.Member).Stringer("addr", m.node.addr).Stringer("state", m.state).Msg("fleet: member gone")
 }
 
 func (f *fleet) pinged(now time.Time, msg *pinged) {

@@ -57,7 +57,7 @@ func (j *journal) note(level zerolog.Level, what, detail string) {
 	j.noteAs(level, what, detail, what, detail)
 }
 
-// noteAs is note for a problem that SHOW FLEET has in other words than the log. Several problems may share a sentence.
+// noteAs is note for a problem that has a sentence for people besides its name in the log. Several problems may share a sentence.
 func (j *journal) noteAs(level zerolog.Level, what, detail, sentence, shownDetail string) {
 	detail = detail[:min(len(detail), maxDetail)]
 	j.mu.Lock()
@@ -80,6 +80,9 @@ func (j *journal) noteAs(level zerolog.Level, what, detail, sentence, shownDetai
 		return
 	}
 	e := j.log.WithLevel(level).Str("problem", what).Str("detail", detail)
+	if sentence != what {
+		e = e.Str("meaning", sentence)
+	}
 	if count > 1 {
 		e = e.Int("not_logged", count-1)
 	}

@@ -131,6 +131,7 @@ func (f *fleet) farewellArrived(now time.Time, from *member) {
 	from.farewell = true
 	if from.state == Dead {
 		from.state = Left
+		f.logGone(from) // The goodbye was overtaken, so the log has called this member dead.
 	}
 	f.store.withRoll(func(r *roll.Roll) { r.Leave(now, from.Boot) })
 	for _, id := range slices.Sorted(maps.Keys(f.requests)) {

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -205,5 +206,16 @@ func TestGoodbyeMayBeOvertaken(t *testing.T) {
 			}
 			time.Sleep(leaveTimeout)
 		}
+	})
+}
+
+func TestLateGoodbyeCorrectsTheLog(t *testing.T) {
+	threeMembers(t, 3, func(t *testing.T, _ *memnet, proxies []*proxy) {
+		staying, leaving := proxies[0], proxies[1]
+		staying.send(&nodeGone{nodeName(leaving.cfg.Member, leaving.cfg.Boot)})
+		leaving.close()
+		eventually(t, time.Minute, "the log says that it has left", func() bool {
+			return strings.Contains(staying.logs.String(), `"state":"left","message":"fleet: member gone"`)
+		})
 	})
 }

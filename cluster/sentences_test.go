@@ -47,3 +47,11 @@ func TestEmptyLabelIsNoOtherFleet(t *testing.T) {
 		}
 	}
 }
+
+func TestLogExplainsALineOfMemberlist(t *testing.T) {
+	var out strings.Builder
+	newJournal(zerolog.New(&out)).noteLine([]byte("[WARN] memberlist: Refuting a suspect message (from: m1)"))
+	if want := fmt.Sprintf(`"meaning":%q`, lateMessages); !strings.Contains(out.String(), want) {
+		t.Errorf("%s lacks %s", out.String(), want)
+	}
+}

@@ -45,6 +45,7 @@ func TestSentences(t *testing.T) {
 		{`"shard":"main","elected":"","reason":"a\n\u001b$shard"`, "shard: view", "main has no primary: a $shard"},
 		{`"shard":"main","epoch":1,"reason":"r"`, "shard: forget", "shard main: r"},
 		{`"version":"1","listeners":["a","b"],"file":"f"`, "process up", "Fencepost 1 serves a, b with f"},
+		{`"problem":"no ack from …","detail":"no ack from m1","meaning":"packets were lost"`, "fleet: problem", "packets were lost: no ack from m1"},
 		{`"shard":"main"`, "shard: doubt", ""},
 		{`"user":"\"message\":\"probe is late","host":"h"`, "client gone", ""},
 	} {

@@ -56,7 +56,7 @@ var sentences = map[string][]string{
 	"fleet: member joined":              {"member $member at $addr has joined the fleet"},
 	"fleet: member gone":                {"member $member at $addr is gone ($state)"},
 	"fleet: ready":                      {"the wait for the fleet is over; members alive: $members"},
-	"fleet: problem":                    {"$problem: $detail", "$problem"},
+	"fleet: problem":                    {"$meaning: $detail", "$problem: $detail", "$problem"},
 	"fleet: a member's settings differ": {"member $member has different settings: $settings"},
 }
 
