@@ -1,11 +1,13 @@
 package admin
 
 import (
+	"io"
 	"testing"
 	"time"
 
 	"fencepost/actors/frontend"
 	"fencepost/actors/lane"
+	"fencepost/actors/shard"
 	"fencepost/actors/shard/story"
 	"fencepost/internal/config"
 	"fencepost/internal/pgerr"
@@ -169,4 +171,34 @@ func TestSuspensionIsReported(t *testing.T) {
 		ops.query("RESUME")
 		p.isGreen(t)
 	})
+}
+
+func TestErrorsOfAFailoverStayPastWhenThePrimaryChangesAgain(t *testing.T) {
+	t.Parallel()
+	for headline, change := range map[string]func(*shard.Row){
+		"Shard main has no primary": losePrimary,
+		"A switchover of shard main is under way": func(r *shard.Row) {
+			r.View.Elected = ""
+			r.View.Why = shard.WhySwitchover
+		},
+	} {
+		inProcess(t, "", func(t *testing.T, p *process) {
+			book := &story.Book{Shard: "main"}
+			book.Decided(time.Now().Add(-time.Hour), story.Primary{Host: "10.0.0.2:5433"}, "", false, nil)
+			book.Decided(time.Now(), story.Primary{}, "", false, nil)
+			p.sendErrors(leastRoutineErrors, aliceInApp, pgerr.NotificationsMissed(io.EOF))
+			p.sendErrors(1, aliceInApp, pgerr.QueryWaitTimeout(time.Second))
+			book.Decided(time.Now().Add(time.Second), story.Primary{Host: "10.0.0.1:5433"}, "", false, nil)
+
+			time.Sleep(errorLasts / 2)
+			book.Decided(time.Now(), story.Primary{}, "", false, nil)
+			p.calm()
+			p.shards[0].set(func(s *fakeShard) {
+				s.row.Stories = book
+				s.row.View.Since = time.Now()
+				change(&s.row)
+			})
+			has(t, fetch(p, "/", ""), headline, "!get an error")
+		})
+	}
 }

@@ -47,9 +47,7 @@ func (all *findings) checkErrors(surveyed *survey.Survey) {
 	now := surveyed.At
 	elected := map[string]time.Time{}
 	for _, s := range surveyed.Shards {
-		if s.Row != nil && s.Row.View.Elected != "" {
-			elected[s.Name] = s.Row.View.Since
-		}
+		elected[s.Name] = lastElection(&s)
 	}
 	failures := groupErrors(recent.Failures, &recent, all.findCause, elected, now)
 	for _, s := range failures[:min(len(failures), maxErrorKinds)] {
@@ -75,6 +73,20 @@ func (all *findings) checkErrors(surveyed *survey.Survey) {
 	for _, s := range routine[:min(len(routine), maxErrorKinds)] {
 		all.addErrors(RepeatedErrors, s, surveyed)
 	}
+}
+
+// lastElection is when the shard last got a primary, even if it has none now. Errors from before that must not come back as current
+// with the next switchover or failover.
+func lastElection(s *survey.Shard) time.Time {
+	if s.Row != nil && s.Row.View.Elected != "" {
+		return s.Row.View.Since
+	}
+	for _, change := range slices.Backward(s.Stories) {
+		if !change.Elected.IsZero() {
+			return change.Elected
+		}
+	}
+	return time.Time{}
 }
 
 // findCause returns the finding that says why the recipient's shard or pool keeps its clients waiting, or that the process stops.
@@ -109,7 +121,7 @@ func (all *findings) findEvent(e *senterrors.Entry) *Finding {
 	return all.findFailover(e)
 }
 
-// groupErrors returns the commonest series first. elected has the time since which each shard has had its primary.
+// groupErrors returns the commonest series first. elected has the last election of each shard.
 func groupErrors(entries []senterrors.Entry, recent *senterrors.Recent, findCause func(*senterrors.Entry) *Finding, elected map[string]time.Time, now time.Time) []*errorSeries {
 	type likeness struct {
 		shard, kind string
