@@ -122,3 +122,13 @@ func (r *positionReader) lsn(value []byte) uint64 {
 	r.failed = r.failed || err != nil
 	return n
 }
+
+// minSegmentSize is PostgreSQL's lowest wal_segment_size, of which all others are multiples.
+const minSegmentSize = 1 << 20
+
+// IsAhead reports whether no follower of a primary can be at a position. One that replays a switch to a new WAL file, as in every
+// base backup, jumps to the end of the old file while the primary may still be flushing it.
+func IsAhead(position, flushed, inserted uint64) bool {
+	isAtSwitch := position%minSegmentSize == 0 && position <= inserted
+	return position > flushed && !isAtSwitch
+}

@@ -10,9 +10,8 @@ import (
 // timeline number, so the position and the transaction IDs of every answer must fit those of the primary.
 
 const (
-	// pageSize is PostgreSQL's default XLOG_BLCKSZ, and minSegmentSize is its lowest wal_segment_size.
-	pageSize       = 8 << 10
-	minSegmentSize = 1 << 20
+	// pageSize is PostgreSQL's default XLOG_BLCKSZ.
+	pageSize = 8 << 10
 	// astrayFor is how long a standby is ignored after it was ahead of the primary. By then the shard has taken it out of the view,
 	// and the shard decides when it comes back.
 	astrayFor = 5 * time.Second
@@ -66,9 +65,7 @@ func (m *Machine) compare(now time.Time, s *standby, p *role.Position) {
 		return
 	}
 	s.vouched = true
-	// A standby that replays a switch to a new WAL file jumps to the end of the old one, which the primary may still be flushing.
-	isAtSwitch := s.claimed%minSegmentSize == 0 && s.claimed <= p.End
-	if s.claimed > p.Flushed && !isAtSwitch {
+	if role.IsAhead(s.claimed, p.Flushed, p.End) {
 		s.astrayUntil = now.Add(astrayFor)
 		m.emit(Effect{Kind: Forked, Host: s.host})
 	}

@@ -101,3 +101,25 @@ func TestAnotherPrimaryOnTheTimelineAfterARestart(t *testing.T) {
 		}
 	}
 }
+
+func TestSwitchOfWALFilesIsNoFork(t *testing.T) {
+	const fileEnd = 16 << 20
+	for name, c := range map[string]struct {
+		replayed, inserted uint64
+		want               string
+	}{
+		"the primary is flushing its switch": {fileEnd, fileEnd + 40, ""},
+		"only the standby has switched":      {fileEnd, 900, "with WAL that the primary"},
+		"the standby is ahead within a file": {800, 900, "with WAL that the primary"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.primary("a", 2, 100, 1)
+			w.standby("b", 1, c.replayed) // Without pg_monitor, it shows the timeline of its control file.
+			w.primary("a", 2, 200, 1, inserted(c.inserted))
+			w.astray(w.standby("b", 1, c.replayed), c.want)
+			w.primary("a", 2, fileEnd, 1, inserted(fileEnd+40))
+			w.astray(w.standby("b", 1, c.replayed), c.want)
+		})
+	}
+}

@@ -80,11 +80,15 @@ func (s *standby) answeredBy(at time.Time) role.Observation {
 func (s *standby) compare(primary role.Observation) {
 	if o := s.answeredBy(primary.Asked); o.LSN != 0 {
 		wasAheadOnOlderTimeline := s.ahead && s.last.Timeline < primary.Timeline
-		s.ahead = replayed(o) > primary.Flushed || wasAheadOnOlderTimeline
-		if o.LSN > primary.Flushed {
+		s.ahead = exceeds(replayed(o), primary) || wasAheadOnOlderTimeline
+		if exceeds(o.LSN, primary) {
 			s.beyond = o.LSN
 		}
 	}
+}
+
+func exceeds(position uint64, primary role.Observation) bool {
+	return role.IsAhead(position, primary.Flushed, primary.LSN)
 }
 
 func (t *Trail) heardStandby(o role.Observation) {

@@ -37,7 +37,7 @@ func (t *Trail) question(primary role.Observation) {
 		case o.Timeline > f.last.Timeline, o.LSN > f.tail.Fork && (o.LSN == primary.Flushed || o.LSN < primary.Flushed && moves):
 			f.dismissed[o.Host] = true // it follows
 			continue
-		case o.LSN <= f.tail.Fork, o.LSN <= primary.Flushed && !stuck:
+		case o.LSN <= f.tail.Fork, !exceeds(o.LSN, primary) && !stuck:
 			continue
 		case o.Host == f.last.Host:
 			f.own = max(f.own, held)

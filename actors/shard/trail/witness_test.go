@@ -128,3 +128,17 @@ func TestDelayedStandbyFollows(t *testing.T) {
 	w.astray(w.standby("d", 1, 100, received(900)), "left behind")
 	w.astray(w.standby("d", 1, 100, received(1000)), "")
 }
+
+func TestSwitchOfWALFilesIsNoLostTail(t *testing.T) {
+	const fileEnd = 16 << 20
+	w := newWorld(t)
+	w.primary("a", 1, 100, 1)
+	w.standby("c", 1, 100)
+	w.pass(time.Minute)
+	w.primary("b", 2, 200, 1, recovered(100))
+	w.standby("c", 1, fileEnd)
+	w.primary("b", 2, 300, 1, inserted(fileEnd+40))
+	w.pass(time.Minute)
+	w.primary("b", 2, fileEnd, 1, inserted(fileEnd+40))
+	w.tells(0, false)
+}
