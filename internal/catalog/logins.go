@@ -12,20 +12,23 @@ import (
 
 // A server resolves and checks some things only when a connection logs in. This file has the query that records them at the login, and
 // the query that finds out later whether a new login would fare in the same way. The first column of each row names its kind.
+//
+// The first write after a failover waits for the login's query. A new server process has empty caches, so planning is most of the cost.
+// That is why the query has few subqueries and no aggregates, and leaves it to Go to put the results into a comparable form.
 
 // loginSettings has a word for each thing that decides what a login finds: the OID of the role that it concerns, or 0, a colon and a hash.
-// It does not read pg_proc, on which SELECT may be revoked. The quotes are left out because they depend on quote_all_identifiers.
-const loginSettings = loginSettingsHead + databaseDefaults + loginSettingsTail
+const loginSettings = `(SELECT coalesce(string_agg(concat(who, ':', hash), ' ' ORDER BY who, hash), '') FROM (` +
+	`SELECT setrole, ` + defaultsHash + ` FROM pg_db_role_setting` +
+	` WHERE setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))` +
+	` UNION ALL SELECT 0::oid, ` + triggerHash + ` FROM ` + loginTriggers + `) AS s(who, hash))`
 
 const (
-	loginSettingsHead = `(SELECT coalesce(string_agg(concat(who, ':', hash), ' ' ORDER BY who, hash), '') FROM (` +
-		`SELECT setrole, hashtextextended(concat(setdatabase, setconfig), 0) FROM `
-	loginSettingsTail = ` UNION ALL SELECT 0::oid, hashtextextended(replace(pg_get_functiondef(evtfoid), '"', ''), oid::int8) FROM ` +
-		loginTriggers + `) AS s(who, hash))`
+	defaultsHash = `hashtextextended(concat(setdatabase, setconfig), 0)`
+	// triggerHash does not read pg_proc, on which SELECT may be revoked. It leaves the quotes out, which depend on quote_all_identifiers.
+	triggerHash = `hashtextextended(replace(pg_get_functiondef(evtfoid), '"', ''), oid::int8)`
+	// permittedRole marks defaults with a role that the user may take. A login goes on without that role if it may not.
+	permittedRole = "+"
 
-	databaseDefaults = `pg_db_role_setting WHERE setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))`
-	// ownDefaults has at most four rows, which an index finds however many roles there are.
-	ownDefaults   = databaseDefaults + ` AND setrole IN (0, (SELECT ` + loginOID + `))`
 	loginOID      = `to_regrole(quote_ident(session_user))::oid`
 	loginTriggers = events + ` AND evtevent = 'login'`
 )
@@ -43,12 +46,14 @@ var (
 		`SET LOCAL role TO DEFAULT;SELECT 'holds', current_setting('role') = 'none'` +
 		` OR current_setting('role') = current_user AND ` + state.MayTake("current_user") + `;` + ownsql.LoginRole + `;`
 
-	// A login goes on without the role of ALTER ROLE … SET role if it may not take it. The count changes when it may.
-	defaultsPart = `SELECT 'defaults', (SELECT datallowconn FROM pg_database WHERE datname = current_database()), ` +
-		loginSettingsHead + ownDefaults + loginSettingsTail + `, EXISTS (SELECT FROM ` + loginTriggers + `),` +
-		` (SELECT count(*) FROM (SELECT unnest(setconfig) FROM ` + ownDefaults + `) AS c(item)` +
-		` WHERE CASE WHEN starts_with(item, 'role=') THEN ` + state.MayTake(`to_regrole(quote_ident(substr(item, 6)))::oid`) + ` END),` +
-		` (SELECT datconnlimit >= 0 FROM pg_database WHERE datname = current_database());`
+	// ownDefaults has at most four rows, which an index finds however many roles there are.
+	ownDefaults = `SELECT concat(setrole, ':', ` + defaultsHash + `, (SELECT '` + permittedRole + `' FROM unnest(setconfig) AS item` +
+		` WHERE CASE WHEN starts_with(item, 'role=') THEN ` + state.MayTake(`to_regrole(quote_ident(substr(item, 6)))::oid`) + ` END LIMIT 1))` +
+		` FROM pg_db_role_setting WHERE setdatabase = ANY (ARRAY[0, d.oid]) AND setrole = ANY (ARRAY[0, (SELECT ` + loginOID + `)])`
+	// defaultsPart has two arrays with this login's words of loginSettings. It has a row even while a standby replays a rename of the database.
+	defaultsPart = `SELECT 'defaults', datallowconn, datconnlimit >= 0, ARRAY(` + ownDefaults + `),` +
+		` ARRAY(SELECT concat('0:', ` + triggerHash + `) FROM ` + loginTriggers + `)` +
+		` FROM (SELECT) AS one LEFT JOIN pg_database AS d ON datname = current_database();`
 )
 
 const (
@@ -109,7 +114,8 @@ type Login struct {
 	LacksUserMapping bool
 	Surroundings     Surroundings
 
-	settings, permittedDefaultRoles string
+	settings              string
+	permittedDefaultRoles int
 	// seesUser, seesFDW and seesDefaults say that the server has answered userPart, fdwPart and defaultsPart.
 	seesUser, seesFDW, seesDefaults bool
 }
@@ -131,9 +137,9 @@ func ReadLogin(rows [][][]byte, trip RoundTrip) (l Login) {
 		case isLoginRow(row, "user", 3):
 			l.seesUser = true
 			l.HasConnectionLimit = string(row[2]) == "t"
-		case isLoginRow(row, "reads", 4):
-			l.Surroundings.defaults = string(row[2])
-			l.Surroundings.clock = readClock(row[3], trip)
+		case isLoginRow(row, "reads", 4+len(extensionDefaults)):
+			l.Surroundings.clock = readClock(row[2], trip)
+			l.Surroundings.defaults = string(row[3]) + changedExtensionDefaults(row[4:])
 		case isLoginRow(row, "collations", 2):
 			l.Surroundings.collations = string(row[1])
 		case isLoginRow(row, "fdw", 3):
@@ -142,15 +148,21 @@ func ReadLogin(rows [][][]byte, trip RoundTrip) (l Login) {
 			l.CanDisconnectFDW = string(row[2]) == "t"
 		case isLoginRow(row, "unmapped", 2):
 			l.LacksUserMapping = string(row[1]) == "t"
-		case isLoginRow(row, "defaults", 6):
-			l.HasConnectionLimit = l.HasConnectionLimit || string(row[5]) == "t"
+		case isLoginRow(row, "defaults", 5):
 			l.seesDefaults = true
-			l.settings = string(row[2])
-			l.Triggers = string(row[3]) == "t"
-			l.permittedDefaultRoles = string(row[4])
+			l.HasConnectionLimit = l.HasConnectionLimit || string(row[2]) == "t"
+			l.readSettings(string(row[3]), string(row[4]))
 		}
 	}
 	return l
+}
+
+// readSettings takes the two arrays of defaultsPart. Their words have no character that the server would quote.
+func (l *Login) readSettings(defaults, triggers string) {
+	isSeparator := func(r rune) bool { return strings.ContainsRune("{,}"+permittedRole, r) }
+	l.settings = joinSorted(strings.FieldsFunc(defaults+triggers, isSeparator))
+	l.permittedDefaultRoles = strings.Count(defaults, permittedRole)
+	l.Triggers = triggers != "{}"
 }
 
 func isLoginRow(row [][]byte, kind string, columns int) bool {
@@ -209,5 +221,10 @@ func concerning(role, settings string) string {
 			own = append(own, word)
 		}
 	}
-	return strings.Join(own, " ")
+	return joinSorted(own)
+}
+
+func joinSorted(words []string) string {
+	slices.Sort(words)
+	return strings.Join(words, " ")
 }

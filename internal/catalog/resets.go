@@ -60,7 +60,7 @@ func changesResults(name string) bool {
 	return isCustom || slices.Contains(resultSettings, name)
 }
 
-var resultSettings = slices.Concat([]string{"role"}, sqltext.Interpreting, strings.Split(readDefaults, ","))
+var resultSettings = slices.Concat([]string{"role"}, sqltext.Interpreting, readDefaults)
 
 // actsAsDefault recognises the extra_float_digits that several drivers always send. All values from the default of 1 on have one effect.
 func actsAsDefault(x state.Setting) bool {

@@ -1,7 +1,9 @@
 package catalog
 
 import (
+	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"fencepost/internal/ownsql"
@@ -10,7 +12,7 @@ import (
 // Surroundings are what the result of a read depends on, although replication does not copy it. A standby may stand in for the primary
 // only if their surroundings are alike. A part that either server has not shown counts as alike.
 type Surroundings struct {
-	defaults, collations string // hashes, or ""
+	defaults, collations string // They are "" if they are not known.
 	clock                clockReading
 }
 
@@ -75,26 +77,69 @@ func (c *clockReading) leastSkew(other *clockReading) time.Duration {
 
 // readDefaults are the built-in settings whose default can change the result of a read. TimeZone, DateStyle and the other parameters
 // that are always tracked are missing, because each connection is given the client's values.
-const readDefaults = `array_nulls,bytea_output,default_text_search_config,extra_float_digits,gin_fuzzy_search_limit,intervalstyle,` +
-	`lc_monetary,lc_numeric,lc_time,quote_all_identifiers,row_security,search_path,timezone_abbreviations,transform_null_equals,` +
-	`xmlbinary,xmloption`
+var readDefaults = []string{
+	"array_nulls", "bytea_output", "default_text_search_config", "extra_float_digits", "gin_fuzzy_search_limit", "intervalstyle",
+	"lc_monetary", "lc_numeric", "lc_time", "quote_all_identifiers", "row_security", "search_path", "timezone_abbreviations",
+	"transform_null_equals", "xmlbinary", "xmloption",
+}
 
-// extensionDefaults lists the same for alikeExtensions. The list must not change when the session loads such a library, which declares
-// the settings and respells their values. So a missing value counts as the library's own, and numbers are compared as numbers.
-const extensionDefaults = `ARRAY(SELECT CASE WHEN value ~ '^[0-9]*[.]?[0-9]+$' THEN round(value::numeric, 4)::text ELSE lower(value) END` +
-	` FROM (SELECT coalesce(CASE WHEN current_setting(name, true) IS NOT NULL THEN nullif(set_config(name, NULL, true), '') END, own)` +
-	` FROM (VALUES ('pg_trgm.similarity_threshold', '0.3'), ('pg_trgm.word_similarity_threshold', '0.6'),` +
-	` ('pg_trgm.strict_word_similarity_threshold', '0.5'), ('hnsw.ef_search', '40'), ('hnsw.iterative_scan', 'off'),` +
-	` ('ivfflat.probes', '1'), ('ivfflat.iterative_scan', 'off')) AS e(name, own)) AS v(value))`
+// extensionDefaults lists the same for alikeExtensions, with each library's own value.
+var extensionDefaults = []ownsql.Setting{
+	{Name: "pg_trgm.similarity_threshold", Value: "0.3"},
+	{Name: "pg_trgm.word_similarity_threshold", Value: "0.6"},
+	{Name: "pg_trgm.strict_word_similarity_threshold", Value: "0.5"},
+	{Name: "hnsw.ef_search", Value: "40"},
+	{Name: "hnsw.iterative_scan", Value: "off"},
+	{Name: "ivfflat.probes", Value: "1"},
+	{Name: "ivfflat.iterative_scan", Value: "off"},
+}
 
-// readsPart returns a hash of these defaults, whatever the session has set, and the time. With a NULL value, set_config resets a setting
-// and returns its default, which is much cheaper than reading pg_settings. That also undoes CatalogOnly.
-const readsPart = `SELECT 'reads', true, hashtextextended(concat(array_agg(set_config(name, NULL, true)), ` + extensionDefaults + `), 0),` +
-	` (date_part('epoch', current_timestamp) * 1000000)::int8` +
-	` FROM unnest('{` + readDefaults + `}'::text[]) AS name;` + ownsql.CatalogOnly + `;`
+// readsPart returns the time, a hash of readDefaults and a column for each of extensionDefaults, whatever the session has set.
+var readsPart = buildReadsPart()
+
+func buildReadsPart() string {
+	var builtIn, ofExtensions []string
+	for _, name := range readDefaults {
+		builtIn = append(builtIn, defaultOf(name))
+	}
+	for _, s := range extensionDefaults {
+		ofExtensions = append(ofExtensions, `CASE WHEN current_setting('`+s.Name+`', true) IS NOT NULL THEN `+defaultOf(s.Name)+` END`)
+	}
+	return `SELECT 'reads', true, (date_part('epoch', current_timestamp) * 1000000)::int8,` +
+		` hashtextextended(concat(ARRAY[` + strings.Join(builtIn, ", ") + `]), 0), ` + strings.Join(ofExtensions, ", ") + `;` +
+		ownsql.CatalogOnly + `;`
+}
+
+// defaultOf resets a setting until the transaction ends, and returns its default. That is much cheaper than reading pg_settings.
+// For search_path, it undoes CatalogOnly.
+func defaultOf(name string) string { return `set_config('` + name + `', NULL, true)` }
+
+// changedExtensionDefaults lists the values that are not the library's own. The list must not change when the session loads the library,
+// which declares the settings and respells their values.
+func changedExtensionDefaults(values [][]byte) string {
+	var changed strings.Builder
+	for i, s := range extensionDefaults {
+		if value := usualSpelling(string(values[i])); value != "" && value != s.Value {
+			fmt.Fprintf(&changed, " %s=%q", s.Name, value)
+		}
+	}
+	return changed.String()
+}
+
+// usualSpelling writes a number with six digits at most, as the server does, and anything else in lower case.
+func usualSpelling(value string) string {
+	if number, err := strconv.ParseFloat(value, 64); err == nil {
+		return strconv.FormatFloat(number, 'g', 6, 64)
+	}
+	return strings.ToLower(value)
+}
 
 // collationsPart returns a hash of the versions of libc and ICU, by one collation of each. Not every libc has a version, so the hash also
 // covers how the database sorts a sample. A process keeps its libraries, so this part is never checked again.
-const collationsPart = `SELECT 'collations', hashtextextended(concat(` +
-	`ARRAY(SELECT pg_collation_actual_version(min(oid)) FROM pg_collation WHERE collversion IS NOT NULL GROUP BY collprovider ORDER BY collprovider),` +
+var collationsPart = `SELECT 'collations', hashtextextended(concat(ARRAY[` + versionOfProvider("c") + `, ` + versionOfProvider("i") + `],` +
 	` ARRAY(SELECT unnest('{1-1,11,a,A,B,"a b",aa,_b}'::text[]) ORDER BY 1)), 0);`
+
+func versionOfProvider(provider string) string {
+	return `pg_collation_actual_version((SELECT oid FROM pg_collation WHERE collprovider = '` + provider + `'` +
+		` AND collversion IS NOT NULL ORDER BY oid LIMIT 1))`
+}

@@ -5,6 +5,21 @@ import (
 	"time"
 )
 
+func TestSpellingsOfAnExtensionsDefault(t *testing.T) {
+	changed := func(threshold, scan string) string {
+		return changedExtensionDefaults([][]byte{[]byte(threshold), nil, nil, nil, []byte(scan), nil, nil})
+	}
+	if got := changed(".30", "OFF") + changed("", ""); got != "" {
+		t.Errorf("the library's own values count as changed: %s", got)
+	}
+	if changed("4e-1", "") != changed("0.4", "off") || changed("0.123456789", "") != changed("0.123457", "") {
+		t.Error("loading the library changes a value")
+	}
+	if changed("0.4", "") == changed("0.5", "") || changed("", "strict_order") == "" {
+		t.Error("different values count as equal")
+	}
+}
+
 func TestASlowLoginIsNoClockSkew(t *testing.T) {
 	start := time.Now()
 	login := func(sent, shown, answered time.Duration) *Surroundings {
