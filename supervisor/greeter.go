@@ -56,6 +56,7 @@ func (l *listener) spare() int {
 
 // greet takes a new connection.
 func (l *listener) greet(s eventloop.Socket) {
+	tuneClient(s, &l.s.config.Load().Fencepost)
 	g := l.unused
 	if l.unused = nil; g == nil {
 		g = &greeter{l: l}

@@ -195,11 +195,7 @@ func (b *sockets) adopt(all []net.Listener, f *config.Fencepost) error {
 			b.unix = append(b.unix, ln)
 		case *net.TCPListener:
 			b.tcp = append(b.tcp, ln)
-			raw, err := ln.SyscallConn()
-			if err == nil {
-				err = control(raw, f)
-			}
-			if err != nil {
+			if err := controlInherited(ln, f); err != nil {
 				return fmt.Errorf("socket activation: %w", err)
 			}
 		default:

@@ -68,7 +68,8 @@ func resolveListenAddress(entry string, port int) ([]*net.TCPAddr, error) {
 
 // openTCP takes a predecessor's socket for the address, or opens one.
 func openTCP(addr *net.TCPAddr, f *config.Fencepost, from *Inherited) (net.Listener, error) {
-	if ln := from.take("tcp", addr.String()); ln != nil {
+	if ln, ok := from.take("tcp", addr.String()).(*net.TCPListener); ok {
+		_ = controlInherited(ln, f) // A socket of an older version may refuse an option. That must not cost the address.
 		return ln, nil
 	}
 	// With the network "tcp", package net would open both families for 0.0.0.0 and for ::.
@@ -82,4 +83,13 @@ func openTCP(addr *net.TCPAddr, f *config.Fencepost, from *Inherited) (net.Liste
 	lc := net.ListenConfig{KeepAlive: -1, Control: func(_, _ string, c syscall.RawConn) error { return control(c, f) }}
 	lc.SetMultipathTCP(false) // Go's default kind of listener refuses socket filters.
 	return lc.Listen(context.Background(), network, addr.String())
+}
+
+// controlInherited sets the options of a listening socket that another process has opened.
+func controlInherited(ln *net.TCPListener, f *config.Fencepost) error {
+	raw, err := ln.SyscallConn()
+	if err != nil {
+		return err
+	}
+	return control(raw, f)
 }

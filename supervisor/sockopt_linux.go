@@ -11,49 +11,70 @@ import (
 	"golang.org/x/sys/unix"
 
 	"fencepost/internal/config"
+	"fencepost/internal/eventloop"
 )
 
-// control sets the options of a listening socket; on Linux accepted sockets inherit those of TCP.
-func control(c syscall.RawConn, f *config.Fencepost) error {
-	var err error
-	if cerr := c.Control(func(fd uintptr) { err = setOptions(int(fd), f, true) }); cerr != nil {
-		return cerr
-	}
-	return err
+// socketOption is a call of setsockopt that the settings may ask for.
+type socketOption struct {
+	isWanted           bool
+	level, name, value int
 }
 
-func setOptions(fd int, f *config.Fencepost, listening bool) error {
-	set := func(on bool, level, name, value int) error {
-		if !on {
-			return nil
-		}
-		return unix.SetsockoptInt(fd, level, name, value)
-	}
-	for _, o := range []struct {
-		on                 bool
-		level, name, value int
-	}{
-		{listening && f.SoReuseport, unix.SOL_SOCKET, unix.SO_REUSEPORT, 1},
-		{listening && f.TCPDeferAccept && !f.SoReuseport, unix.IPPROTO_TCP, unix.TCP_DEFER_ACCEPT, 45}, // seconds; makeWay cannot see a deferred connection
+// bufferOptions must be set before the handshake, so a client's socket inherits them from the listener.
+func bufferOptions(f *config.Fencepost) []socketOption {
+	return []socketOption{
 		{f.TCPSocketBuffer > 0, unix.SOL_SOCKET, unix.SO_SNDBUF, f.TCPSocketBuffer},
 		{f.TCPSocketBuffer > 0, unix.SOL_SOCKET, unix.SO_RCVBUF, f.TCPSocketBuffer},
+	}
+}
+
+// livenessOptions are set on each connection, because a listener outlives reloads and processes. An array costs a login no allocation.
+func livenessOptions(f *config.Fencepost) [5]socketOption {
+	return [...]socketOption{
 		{f.TCPKeepalive, unix.SOL_SOCKET, unix.SO_KEEPALIVE, 1},
 		{f.TCPKeepalive && f.TCPKeepIdle > 0, unix.IPPROTO_TCP, unix.TCP_KEEPIDLE, int(f.TCPKeepIdle / time.Second)},
 		{f.TCPKeepalive && f.TCPKeepIntvl > 0, unix.IPPROTO_TCP, unix.TCP_KEEPINTVL, int(f.TCPKeepIntvl / time.Second)},
 		{f.TCPKeepalive && f.TCPKeepCnt > 0, unix.IPPROTO_TCP, unix.TCP_KEEPCNT, f.TCPKeepCnt},
 		{f.TCPUserTimeout > 0, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(f.TCPUserTimeout / time.Millisecond)},
-	} {
-		if err := set(o.on, o.level, o.name, o.value); err != nil {
-			return err
-		}
 	}
-	return nil
 }
 
-// tune sets the same options on a connection to a server.
+// control sets the options of a listening socket.
+func control(c syscall.RawConn, f *config.Fencepost) error {
+	const deferSeconds = 45
+	defersAccept := f.TCPDeferAccept && !f.SoReuseport // makeWay cannot see a deferred connection.
+	return setOptions(c, append(bufferOptions(f),
+		socketOption{f.SoReuseport, unix.SOL_SOCKET, unix.SO_REUSEPORT, 1},
+		socketOption{defersAccept, unix.IPPROTO_TCP, unix.TCP_DEFER_ACCEPT, deferSeconds},
+	))
+}
+
+func setOptions(c syscall.RawConn, options []socketOption) (err error) {
+	closed := c.Control(func(fd uintptr) {
+		for _, o := range options {
+			if o.isWanted && err == nil {
+				err = unix.SetsockoptInt(int(fd), o.level, o.name, o.value)
+			}
+		}
+	})
+	return errors.Join(closed, err)
+}
+
+// tune sets the options of a connection to a server.
 func tune(f *config.Fencepost) func(syscall.RawConn) {
-	// Without its options the connection serves all the same.
-	return func(c syscall.RawConn) { _ = c.Control(func(fd uintptr) { _ = setOptions(int(fd), f, false) }) }
+	return func(c syscall.RawConn) {
+		liveness := livenessOptions(f)
+		_ = setOptions(c, append(bufferOptions(f), liveness[:]...)) // Without its options the connection serves all the same.
+	}
+}
+
+// tuneClient sets the options of a client's connection.
+func tuneClient(s eventloop.Socket, f *config.Fencepost) {
+	for _, o := range livenessOptions(f) {
+		if o.isWanted && !s.IsUnix() {
+			_ = s.SetOption(o.level, o.name, o.value) // Without its options the connection serves all the same.
+		}
+	}
 }
 
 // setBacklog repeats listen with the configured backlog: package net always asks for the system's.

@@ -2,36 +2,32 @@ package supervisor
 
 import (
 	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strconv"
 	"testing"
-	"time"
 
+	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/rs/zerolog"
 	"golang.org/x/sys/unix"
 
+	"fencepost/actors/admin"
 	"fencepost/internal/config"
+	"fencepost/soak/rig/try"
 )
 
-// The kernel reports the tcp_* settings and listen_backlog of a listening socket.
+// The kernel reports tcp_defer_accept and listen_backlog of a listening socket.
 func TestSocketOptions(t *testing.T) {
 	t.Parallel()
 	b := &sockets{}
-	if err := b.listen(&config.Fencepost{ListenAddr: "127.0.0.1", TCPKeepalive: true, TCPKeepIdle: 11 * time.Second, TCPKeepIntvl: 12 * time.Second,
-		TCPKeepCnt: 13, TCPUserTimeout: 14 * time.Second, TCPSocketBuffer: 15000, TCPDeferAccept: true}, &Inherited{}, zerolog.Nop()); err != nil {
+	if err := b.listen(&config.Fencepost{ListenAddr: "127.0.0.1", TCPDeferAccept: true}, &Inherited{}, zerolog.Nop()); err != nil {
 		t.Fatal(err)
 	}
 	defer b.close()
 	if err := errors.Join(setBacklog(b.tcp[0], 16), b.copyAll()); err != nil {
 		t.Fatal(err)
-	}
-	for level, options := range map[int]map[int]int{
-		unix.SOL_SOCKET:  {unix.SO_KEEPALIVE: 1, unix.SO_SNDBUF: 30000, unix.SO_RCVBUF: 30000}, // the kernel doubles sizes
-		unix.IPPROTO_TCP: {unix.TCP_KEEPIDLE: 11, unix.TCP_KEEPINTVL: 12, unix.TCP_KEEPCNT: 13, unix.TCP_USER_TIMEOUT: 14000},
-	} {
-		for name, want := range options {
-			if got, err := unix.GetsockoptInt(b.copies.fds[0], level, name); got != want {
-				t.Error(level, name, got, err)
-			}
-		}
 	}
 	if got, err := unix.GetsockoptInt(b.copies.fds[0], unix.IPPROTO_TCP, unix.TCP_DEFER_ACCEPT); got == 0 {
 		t.Error("tcp_defer_accept", err)
@@ -39,4 +35,88 @@ func TestSocketOptions(t *testing.T) {
 	if got, err := unix.GetsockoptTCPInfo(b.copies.fds[0], unix.IPPROTO_TCP, unix.TCP_INFO); err != nil || got.Sacked != 16 { // as ss reads it
 		t.Error("listen_backlog", got, err)
 	}
+}
+
+func TestAPredecessorsListenerGetsTheNewOptions(t *testing.T) {
+	t.Parallel()
+	ln := try.Get(openTCP(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}, &config.Fencepost{}, &Inherited{}))
+	f := &config.Fencepost{ListenAddr: "127.0.0.1", ListenPort: ln.Addr().(*net.TCPAddr).Port, TCPSocketBuffer: 15000}
+	b := &sockets{}
+	defer b.close()
+	try.To(b.listen(f, &Inherited{Listeners: []net.Listener{ln}}, zerolog.Nop()))
+	try.To(b.copyAll())
+	if got, err := unix.GetsockoptInt(b.copies.fds[0], unix.SOL_SOCKET, unix.SO_RCVBUF); got != 30000 {
+		t.Error("tcp_socket_buffer", got, err)
+	}
+}
+
+const tcpSettings = `
+[fencepost]
+listen_port = %d
+event_loop = %q
+unix_socket_dir = ""
+admin_http = ""
+tcp_socket_buffer = 15000
+%s
+[shards.main]
+hosts = ["127.0.0.1:1"]
+monitor_user = "ops"
+[databases.app]
+shard = "main"
+[users.ops]
+password = "o"
+`
+
+func TestNewClientsGetTheReloadedTCPSettings(t *testing.T) {
+	for _, loop := range []string{"epoll", "portable"} {
+		t.Run(loop, func(t *testing.T) {
+			port := free(t)
+			path := filepath.Join(t.TempDir(), "fencepost.toml")
+			save := func(lines string) {
+				try.To(os.WriteFile(path, fmt.Appendf(nil, tcpSettings, port, loop, lines), 0o600))
+			}
+			save(`tcp_user_timeout = "5s"`)
+			s := try.Get(Start(try.Get(config.Load(path)), "test", zerolog.Nop()))
+			defer func() {
+				s.Shutdown(admin.Immediate)
+				try.To(s.Wait())
+			}()
+			expect := func(level int, options map[int]int) {
+				t.Helper()
+				fd := acceptedSocket(t, port)
+				for name, want := range options {
+					if got, err := unix.GetsockoptInt(fd, level, name); got != want {
+						t.Errorf("option %d of level %d is %d, want %d (%v)", name, level, got, want, err)
+					}
+				}
+			}
+			expect(unix.SOL_SOCKET, map[int]int{unix.SO_KEEPALIVE: 1, unix.SO_SNDBUF: 30000, unix.SO_RCVBUF: 30000}) // The kernel doubles sizes.
+			expect(unix.IPPROTO_TCP, map[int]int{unix.TCP_USER_TIMEOUT: 5000})
+
+			save("tcp_keepidle = '11s'\ntcp_keepintvl = '12s'\ntcp_keepcnt = 13")
+			try.To(s.Reload())
+			expect(unix.IPPROTO_TCP, map[int]int{unix.TCP_KEEPIDLE: 11, unix.TCP_KEEPINTVL: 12, unix.TCP_KEEPCNT: 13, unix.TCP_USER_TIMEOUT: 0})
+
+			save("tcp_keepalive = false")
+			try.To(s.Reload())
+			expect(unix.SOL_SOCKET, map[int]int{unix.SO_KEEPALIVE: 0})
+		})
+	}
+}
+
+// acceptedSocket connects to a port of this process, waits for a first answer, and returns the descriptor of the other end.
+func acceptedSocket(t *testing.T, port int) int {
+	client := try.Get(net.Dial("tcp", fmt.Sprint("127.0.0.1:", port)))
+	t.Cleanup(func() { try.To(client.Close()) })
+	try.Get(client.Write(try.Get(new(pgproto3.SSLRequest).Encode(nil))))
+	try.Get(client.Read(make([]byte, 1)))
+	for _, entry := range try.Get(os.ReadDir("/proc/self/fd")) {
+		fd := try.Get(strconv.Atoi(entry.Name()))
+		address, _ := unix.Getpeername(fd)
+		if peer, ok := address.(*unix.SockaddrInet4); ok && peer.Port == client.LocalAddr().(*net.TCPAddr).Port {
+			return fd
+		}
+	}
+	t.Fatal("no socket is connected to the client")
+	return -1
 }

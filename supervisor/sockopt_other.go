@@ -8,11 +8,14 @@ import (
 	"syscall"
 
 	"fencepost/internal/config"
+	"fencepost/internal/eventloop"
 )
 
 func control(syscall.RawConn, *config.Fencepost) error { return nil }
 
 func tune(*config.Fencepost) func(syscall.RawConn) { return nil }
+
+func tuneClient(eventloop.Socket, *config.Fencepost) {}
 
 func setBacklog(net.Listener, int) error { return nil }
 

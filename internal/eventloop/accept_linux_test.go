@@ -84,6 +84,21 @@ func TestListen(t *testing.T) {
 	})
 }
 
+// Pools connect while a restarted process is still starting. With Nagle's algorithm, each answer in two parts would wait 40 ms.
+func TestAClientThatWaitedForListenGetsNoDelay(t *testing.T) {
+	l := newGroup(t, Options{}).Loop(0)
+	ln := try.Get(net.Listen("tcp", "127.0.0.1:0"))
+	client := try.Get(net.Dial("tcp", ln.Addr().String()))
+	defer func() { try.To(client.Close()) }()
+	accepted := make(chan Socket, 1)
+	on(l, func() { try.Get(l.Listen(ln, func(s Socket) { accepted <- s }, nil)) })
+	s := get(t, accepted)
+	if try.Get(unix.GetsockoptInt(int(s.(*socket).fd), unix.IPPROTO_TCP, unix.TCP_NODELAY)) != 1 {
+		t.Error("TCP_NODELAY is off")
+	}
+	try.To(s.Close())
+}
+
 // A socket file that another process has put in place of ours is not removed.
 func TestUnixListenerLeavesItsSuccessorsFile(t *testing.T) {
 	g := newGroup(t, Options{})

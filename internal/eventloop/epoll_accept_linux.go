@@ -1,7 +1,6 @@
 package eventloop
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -43,10 +42,8 @@ func (p *epoll) listen(nl net.Listener, accept func(Socket), failed func(error))
 		a.path = ul.Addr().String()
 		a.inode, _ = os.Lstat(a.path)
 		ul.SetUnlinkOnClose(false) // the original's close comes now, ours at the end
-	} else if nl.Addr().Network() == "tcp" { // accepted sockets inherit it
-		err = os.NewSyscallError("setsockopt", unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, 1))
 	}
-	err = errors.Join(err, unix.SetNonblock(fd, true))
+	err = unix.SetNonblock(fd, true)
 	if err == nil {
 		err = p.ctl(unix.EPOLL_CTL_ADD, fd, unix.EPOLLIN, 0)
 	}
@@ -80,6 +77,9 @@ func (a *fdAcceptor) take(n int) {
 		switch e {
 		case 0:
 			addr, isUnix := acceptedAddr(&a.from)
+			if !isUnix { // An option of the listener would miss the clients that were waiting before it was set.
+				_ = setOptionFD(int32(fd), unix.IPPROTO_TCP, unix.TCP_NODELAY, 1) // Without it, the connection is only slower.
+			}
 			a.p.l.accepted(&socket{fd: int32(fd), unix: isUnix, remote: addr}, a.accept)
 		case unix.EAGAIN:
 			return

@@ -24,4 +24,5 @@ func fdSend(int32, []byte) (int, error)       { return 0, errNoEpoll }
 func fdQuiet(int32) bool                      { return false }
 func fdFailure(int32) error                   { return errNoEpoll }
 func closeFD(int32) error                     { return errNoEpoll }
+func setOptionFD(int32, int, int, int) error  { return errNoEpoll }
 func fdLocalAddr(int32) (none netip.AddrPort) { return none }

@@ -82,6 +82,8 @@ type Socket interface {
 	LocalAddr() netip.AddrPort
 	// IsUnix reports whether it is a unix-domain socket.
 	IsUnix() bool
+	// SetOption calls setsockopt with a number. It works on Linux, for a socket that has just been accepted.
+	SetOption(level, name, value int) error
 	// Close releases the socket. Idempotent.
 	Close() error
 }

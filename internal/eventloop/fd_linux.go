@@ -69,6 +69,16 @@ func closeFD(fd int32) error {
 	return nil
 }
 
+func setOptionFD(fd int32, level, name, value int) error {
+	cValue := int32(value)
+	_, _, e := syscall.RawSyscall6(unix.SYS_SETSOCKOPT, uintptr(fd), uintptr(level), uintptr(name),
+		uintptr(unsafe.Pointer(&cValue)), unsafe.Sizeof(cValue), 0)
+	if e != 0 {
+		return os.NewSyscallError("setsockopt", e)
+	}
+	return nil
+}
+
 func fdLocalAddr(fd int32) netip.AddrPort {
 	sa, err := unix.Getsockname(int(fd))
 	if err != nil {

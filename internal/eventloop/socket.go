@@ -1,8 +1,10 @@
 package eventloop
 
 import (
+	"errors"
 	"net"
 	"net/netip"
+	"syscall"
 )
 
 // socket is a connected socket of no loop. It is used by one goroutine at a time.
@@ -29,6 +31,26 @@ func (s *socket) LocalAddr() netip.AddrPort {
 }
 
 func (s *socket) IsUnix() bool { return s.unix }
+
+func (s *socket) SetOption(level, name, value int) error {
+	if s.stream != nil {
+		return setConnOption(s.stream.nc, level, name, value)
+	}
+	return setOptionFD(s.fd, level, name, value)
+}
+
+func setConnOption(nc net.Conn, level, name, value int) error {
+	conn, ok := nc.(syscall.Conn)
+	if !ok {
+		return errors.ErrUnsupported
+	}
+	raw, err := conn.SyscallConn()
+	if err != nil {
+		return err
+	}
+	closed := raw.Control(func(fd uintptr) { err = setOptionFD(int32(fd), level, name, value) })
+	return errors.Join(closed, err)
+}
 
 func (s *socket) Close() error {
 	if s.taken {
