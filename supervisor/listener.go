@@ -69,6 +69,7 @@ func (l *listener) Receive(ctx actor.Context) {
 // listen begins to accept on the sockets that are open.
 func (l *listener) listen() error {
 	b := l.s.sockets
+	b.tuneListeners(&l.s.config.Load().Fencepost)
 	backlog := l.s.config.Load().Fencepost.ListenBacklog
 	for _, ln := range b.tcp {
 		addr := ln.Addr()

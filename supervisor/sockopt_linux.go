@@ -28,7 +28,7 @@ func bufferOptions(f *config.Fencepost) []socketOption {
 	}
 }
 
-// livenessOptions are set on each connection, because a listener outlives reloads and processes. An array costs a login no allocation.
+// livenessOptions can change at a reload. An array costs a login no allocation.
 func livenessOptions(f *config.Fencepost) [5]socketOption {
 	return [...]socketOption{
 		{f.TCPKeepalive, unix.SOL_SOCKET, unix.SO_KEEPALIVE, 1},
@@ -68,12 +68,39 @@ func tune(f *config.Fencepost) func(syscall.RawConn) {
 	}
 }
 
-// tuneClient sets the options of a client's connection.
+// tuneClient sets the options of a client's connection, which may have arrived before the listener had them.
 func tuneClient(s eventloop.Socket, f *config.Fencepost) {
 	for _, o := range livenessOptions(f) {
 		if o.isWanted && !s.IsUnix() {
 			_ = s.SetOption(o.level, o.name, o.value) // Without its options the connection serves all the same.
 		}
+	}
+}
+
+// tuneListeners brings the livenessOptions of the listeners up to date. Clients would inherit outdated ones, and a successor of version
+// 0.4.0 sets none of its own. Like tuneClient, it goes on after an error.
+func (b *sockets) tuneListeners(f *config.Fencepost) {
+	untouched, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return
+	}
+	defer func() { _ = unix.Close(untouched) }()
+	b.copies.use(func(fds []int) {
+		for _, o := range livenessOptions(f) {
+			if !o.isWanted { // Linux has no value that means the system's default.
+				o.value, _ = unix.GetsockoptInt(untouched, o.level, o.name)
+			}
+			for _, fd := range fds[:min(len(b.tcp), len(fds))] {
+				o.setIfDifferent(fd)
+			}
+		}
+	})
+}
+
+// setIfDifferent leaves a matching option alone, because a socket follows later changes of the system's default only until it is set.
+func (o socketOption) setIfDifferent(fd int) {
+	if present, _ := unix.GetsockoptInt(fd, o.level, o.name); present != o.value {
+		_ = unix.SetsockoptInt(fd, o.level, o.name, o.value)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -83,10 +84,12 @@ func TestNewClientsGetTheReloadedTCPSettings(t *testing.T) {
 			}()
 			expect := func(level int, options map[int]int) {
 				t.Helper()
-				fd := acceptedSocket(t, port)
-				for name, want := range options {
-					if got, err := unix.GetsockoptInt(fd, level, name); got != want {
-						t.Errorf("option %d of level %d is %d, want %d (%v)", name, level, got, want, err)
+				// A successor of version 0.4.0 relies on the listener's options.
+				for whose, fd := range map[string]int{"client": acceptedSocket(t, port), "listener": s.sockets.copies.fds[0]} {
+					for name, want := range options {
+						if got, err := unix.GetsockoptInt(fd, level, name); got != want {
+							t.Errorf("%s: option %d of level %d is %d, want %d (%v)", whose, name, level, got, want, err)
+						}
 					}
 				}
 			}
@@ -100,6 +103,17 @@ func TestNewClientsGetTheReloadedTCPSettings(t *testing.T) {
 			save("tcp_keepalive = false")
 			try.To(s.Reload())
 			expect(unix.SOL_SOCKET, map[int]int{unix.SO_KEEPALIVE: 0})
+
+			save("")
+			try.To(s.Reload())
+			systemIdle := strings.TrimSpace(string(try.Get(os.ReadFile("/proc/sys/net/ipv4/tcp_keepalive_time"))))
+			expect(unix.IPPROTO_TCP, map[int]int{unix.TCP_KEEPIDLE: try.Get(strconv.Atoi(systemIdle))})
+
+			// A client that has waited in systemd's socket has inherited nothing.
+			try.To(unix.SetsockoptInt(s.sockets.copies.fds[0], unix.SOL_SOCKET, unix.SO_KEEPALIVE, 0))
+			if try.Get(unix.GetsockoptInt(acceptedSocket(t, port), unix.SOL_SOCKET, unix.SO_KEEPALIVE)) != 1 {
+				t.Error("a client's keepalive depends on the listener")
+			}
 		})
 	}
 }

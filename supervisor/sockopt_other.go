@@ -17,6 +17,8 @@ func tune(*config.Fencepost) func(syscall.RawConn) { return nil }
 
 func tuneClient(eventloop.Socket, *config.Fencepost) {}
 
+func (*sockets) tuneListeners(*config.Fencepost) {}
+
 func setBacklog(net.Listener, int) error { return nil }
 
 func ignoreConnects([]int) error { return errors.ErrUnsupported }
