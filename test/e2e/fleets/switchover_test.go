@@ -1,6 +1,7 @@
 package fleets
 
 import (
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -60,7 +61,13 @@ func starterFrozen(t *testing.T) {
 	Should(t, p.Whole(t.Context(), primary))
 	p.write(primary, p.writers...)
 	p.free(primary, p.Members...)
-	p.calm(thawed, p.Members...)
+	p.calm(thawed, others...)
+	// The second order may have waited in the frozen member's sockets. It then rightly pauses writes to the old primary, but to no other.
+	for _, line := range first.Lines(thawed, "writes wait for another primary") {
+		if !strings.Contains(line.Text, `"host":"`+p.Servers[0].Front+`"`) {
+			t.Errorf("%s pauses writes to the new primary: %s", first.Name, line.Text)
+		}
+	}
 	p.unharmed(p.writers[1:]...)
 	t.Logf("errors of the frozen member's clients: %v", p.writers[0].Codes())
 }
