@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -13,28 +14,35 @@ import (
 // longestSilence is how long the report waits before it says what is still running.
 const longestSilence = 10 * time.Second
 
+// maxRepeatedMessages is how many messages of a failed test the summary repeats. In its output, the logs of servers bury them.
+const maxRepeatedMessages = 10
+
+var firstLineOfMessage = regexp.MustCompile(`(?m)^ +\w+\.go:\d+: .*\n`)
+
 // progress is the state of one run of go test.
 type progress struct {
-	out     io.Writer
-	verbose bool
-	began   time.Time
-	spoke   time.Time
-	running map[string]bool // packages, by folder
-	output  map[test]string // of what has not ended yet
-	counts  map[string]int  // of test functions, by action
-	failed  []test
+	out      io.Writer
+	verbose  bool
+	began    time.Time
+	spoke    time.Time
+	running  map[string]bool // packages, by folder
+	output   map[test]string // of what has not ended yet
+	counts   map[string]int  // of test functions, by action
+	failed   []test
+	messages map[test]string // the last ones of each test function that failed
 }
 
 // report follows a run of go test. It returns an error if something failed, or if no test ran.
 func report(in io.Reader, out io.Writer, verbose bool) error {
 	p := &progress{
-		out:     out,
-		verbose: verbose,
-		began:   time.Now(),
-		spoke:   time.Now(),
-		running: map[string]bool{},
-		output:  map[test]string{},
-		counts:  map[string]int{},
+		out:      out,
+		verbose:  verbose,
+		began:    time.Now(),
+		spoke:    time.Now(),
+		running:  map[string]bool{},
+		output:   map[test]string{},
+		counts:   map[string]int{},
+		messages: map[test]string{},
 	}
 	events := make(chan event)
 	ended := make(chan error, 1)
@@ -74,6 +82,8 @@ func (p *progress) handle(e event) {
 func (p *progress) endTest(t test, action string) {
 	if action == failed {
 		p.print(p.output[t])
+		messages := firstLineOfMessage.FindAllString(p.output[t], -1)
+		p.messages[t.function()] += strings.Join(messages[max(0, len(messages)-maxRepeatedMessages):], "")
 	}
 	delete(p.output, t)
 	if t != t.function() {
@@ -130,6 +140,7 @@ func (p *progress) breakSilence() {
 func (p *progress) summarize() error {
 	for _, t := range p.failed {
 		p.line("FAIL  %s", t)
+		p.print(p.messages[t])
 	}
 	p.print(fmt.Sprintf("%d passed, %d failed, %d skipped\n", p.counts[passed], len(p.failed), p.counts[skipped]))
 	switch {

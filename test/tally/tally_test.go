@@ -36,6 +36,10 @@ func TestReport(t *testing.T) {
 			events: stream("output a TestB chatter", "pass a TestB", "output a TestA/sub got 2", "fail a TestA/sub", "fail a TestA", "fail a -"),
 			shows:  "got 2", hides: "chatter", counts: "1 passed, 1 failed, 0 skipped", fails: true,
 		},
+		"a log follows the failure": {
+			events: stream("output a TestA/sub     a_test.go:7: got 2\n        a log\n", "fail a TestA/sub", "fail a TestA", "fail a -"),
+			shows:  "FAIL  a TestA\n    a_test.go:7: got 2\n0 passed", hides: "ok", counts: "0 passed, 1 failed, 0 skipped", fails: true,
+		},
 		"a crash": {
 			events: stream("output b TestC chatter", "pass a TestB", "output a TestA panic: boom", "fail a -"),
 			shows:  "panic: boom", hides: "chatter", counts: "1 passed, 1 failed, 0 skipped", fails: true,
