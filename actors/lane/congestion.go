@@ -243,9 +243,12 @@ func (e *entry) endRun(isComplete bool) {
 
 // gaveUp notes that the holder of a backend has cancelled its request, or has left.
 func (e *entry) gaveUp() {
-	if l := e.hp.lane; e.lease.waited >= quick.Slow && !l.spec.Session {
+	// A client that was served may cancel for reasons of its own. The pool is blamed only while its queue lasts, and once for each wait.
+	cameFromLastingQueue := e.lease.waited >= quick.Slow && e.hp.machine.Waiting() > 0
+	if l := e.hp.lane; cameFromLastingQueue && !l.spec.Session {
 		l.giveUps.note(l.now())
 	}
+	e.lease.waited = 0
 	if e.run == nil {
 		return
 	}

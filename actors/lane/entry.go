@@ -90,7 +90,7 @@ type lease struct {
 	to      *actor.PID // nil: no holder
 	kind    leaseKind
 	standby bool          // the holder wants nothing but a standby, and was not told that it has one no longer
-	waited  time.Duration // by the holder, in the queue
+	waited  time.Duration // by the holder, in the queue; 0 once it has given up
 	msg     Granted       // the message of the present grant: one for all of a backend's
 	// isOptional is that of the Checkout.
 	isOptional bool

@@ -28,7 +28,7 @@ type Stall struct {
 // givingUpLasts is for how long a client that has given up is remembered.
 const givingUpLasts = 10 * time.Second
 
-// giveUps are the last moments at which clients gave up after a wait of quick.Slow, the newest first. One client may cancel and then leave.
+// giveUps are the last moments at which clients gave up after a wait of quick.Slow, the newest first.
 type giveUps [5]mono.Time
 
 func (g *giveUps) note(now mono.Time) {
