@@ -20,12 +20,14 @@ const (
 type collector struct {
 	percent  int
 	departed int64 // at the last look
+	// isInFleet gives churnRoom at all times, because memberlist leaves 64 kB of garbage for each packet that it receives.
+	isInFleet bool
 }
 
 // look takes the number of clients that have left so far, once a second. Server connections count among them.
 func (c *collector) look(departed int64) {
 	percent := calmPercent
-	if departed-c.departed >= churn {
+	if c.needsRoom(departed) {
 		live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 		metrics.Read(live)
 		percent = churnPercent(live[0].Value.Uint64())
@@ -34,6 +36,10 @@ func (c *collector) look(departed int64) {
 		c.percent = percent
 		debug.SetGCPercent(percent)
 	}
+}
+
+func (c *collector) needsRoom(departed int64) bool {
+	return c.isInFleet || departed-c.departed >= churn
 }
 
 // churnPercent goes in steps, since each change stops the world. The runtime's least heap target grows with the percentage, too.

@@ -2,6 +2,15 @@ package supervisor
 
 import "testing"
 
+func TestOnlyAMemberNeedsRoomWithoutLogouts(t *testing.T) {
+	for _, isInFleet := range []bool{false, true} {
+		c := collector{isInFleet: isInFleet}
+		if got := c.needsRoom(0); got != isInFleet {
+			t.Errorf("in a fleet: %t; needs room: %t", isInFleet, got)
+		}
+	}
+}
+
 // Room for the garbage of logins is a few megabytes, however large the heap is.
 func TestChurnRoom(t *testing.T) {
 	if p := churnPercent(2 << 20); p <= calmPercent {

@@ -22,7 +22,7 @@ func (s *Fencepost) refresh() {
 	seen := ""  // at the last look: a file is read when it has stopped changing, since half of a list is a valid list too
 	var crowds crowds
 	var departures departures
-	gc := collector{percent: calmPercent}
+	gc := collector{percent: calmPercent, isInFleet: s.Config().Fleet != nil}
 	limit := memoryLimit{readCgroup: memlimit.FromCgroup}
 	for {
 		limit.look()
