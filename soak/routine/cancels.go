@@ -17,6 +17,8 @@ const (
 	nap           = "DO 'BEGIN RAISE NOTICE ''asleep''; PERFORM pg_sleep(%d); END'"
 	napSeconds    = 5
 	queryCanceled = "57014"
+	// turnsPerCancel spares a small machine, because the server starts a process for each cancel.
+	turnsPerCancel = 5
 )
 
 // runCancels is a session that cancels its own statements. It sends the cancels to the balancer, so most of them reach another member.
@@ -29,8 +31,10 @@ func (l *lab) runCancels(ctx context.Context, c *client, conn *pgx.Conn) error {
 		if _, err := conn.Exec(ctx, fmt.Sprintf(nap, 0)); err != nil {
 			return err
 		}
-		c.turns.Add(1)
-		pause(ctx, workerPause)
+		for range turnsPerCancel {
+			c.turns.Add(1)
+			pause(ctx, workerPause)
+		}
 	}
 	return nil
 }
