@@ -214,7 +214,7 @@ func (f *Frontend) dropConnection() {
 // The lane also wakes a pinned client when the catalog shows new code.
 func (f *Frontend) Woken() {
 	if hold := f.lease.sequence; hold != nil {
-		hold.EndInVain()
+		hold.Expire()
 	}
 	switch {
 	case f.loss.resolves():

@@ -216,7 +216,7 @@ func (h *Hold) Serves(p []byte) bool {
 		h.unreadRequests++
 		return true
 	}
-	h.EndInVain()
+	h.endInVain()
 	return false
 }
 
@@ -226,8 +226,20 @@ func (h *Hold) unknownCodeMayAsk(known relay.Knowledge) bool {
 	return known.IsOutdated && (h.Route.Spec.Fence != lane.FenceAlways || h.anybodyAsksForValues(known))
 }
 
-// EndInVain ends a hold that was in vain. It does nothing unless one has begun.
-func (h *Hold) EndInVain() {
+// Expire is called when lastval_wait has passed. A request that is under way came in time, and may be the Parse of the statement that
+// asks for the value. So the wait begins anew after that request.
+func (h *Hold) Expire() {
+	isInUse := h.state == holding && !h.Server.AtRest()
+	if isInUse && h.unreadRequests < h.maxUnreadRequests(h.Knowledge()) {
+		h.unreadRequests++
+		h.state = holdWanted
+		return
+	}
+	h.endInVain()
+}
+
+// endInVain ends a hold that was in vain. It does nothing unless one has begun.
+func (h *Hold) endInVain() {
 	if h.state != holding {
 		return
 	}

@@ -116,6 +116,21 @@ func TestLastvalBehindAFlush(t *testing.T) {
 	c.Says(t, "2 D[1] C[SELECT 1] Z[I]", Bind("", "s"), Execute("", 0), Sync)
 }
 
+// The time that the server takes for a Parse does not count against lastval_wait.
+func TestCurrvalOutlastsItsSlowParse(t *testing.T) {
+	t.Parallel()
+	l := NewNumbersLab(t, 1, "default_pool_size = 2", `lastval_wait = "2s"`)
+	c, locker, other := MustLogin(t, l.Transaction()), MustLogin(t, l.Transaction()), MustLogin(t, l.Transaction())
+	l.KnowsCatalog(c)
+	locker.Does(t, "BEGIN", "SAVEPOINT unlocked", "LOCK plain")
+	c.Does(t, "INSERT INTO a DEFAULT VALUES")
+	Must(t, other.Send(Query("SELECT 1")))
+	l.Waiting(1)
+	Must(t, locker.Send(Query("SELECT pg_sleep(2.2); ROLLBACK TO unlocked")))
+	c.Says(t, "1 Z[I]", Parse("s", "SELECT currval('a_id_seq') + count(*) FROM plain"), Sync)
+	c.Says(t, "2 D[1] C[SELECT 1] Z[I]", Bind("", "s"), Execute("", 0), Sync)
+}
+
 // A request that comes in pieces is judged when it is whole.
 func TestLastvalInPieces(t *testing.T) {
 	t.Parallel()
