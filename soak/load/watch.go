@@ -158,6 +158,32 @@ type backendNow struct {
 	DB, User, App, State, Key, Query string
 }
 
+// pingsName is the application_name of the one connection that docs/sizing.md allows for pings, outside the other limits.
+const pingsName = "fencepost pings"
+
+// limits returns the keys of backendLimits under which the backend counts.
+func (b backendNow) limits() []string {
+	if b.App == pingsName {
+		return []string{pingsName}
+	}
+	return []string{b.DB, b.DB + "/" + b.User}
+}
+
+// backendLimits returns how many backends each database, each pool and the pings may have.
+func (w *watcher) backendLimits() map[string]int {
+	limits := map[string]int{pingsName: 1}
+	for i := range w.r.dbs {
+		d := &w.r.dbs[i]
+		if d.maxConns > 0 {
+			limits[d.server] = d.maxConns
+		}
+		for _, u := range users {
+			limits[d.server+"/"+u] = d.mostBackends(u)
+		}
+	}
+	return limits
+}
+
 // activity looks at what the server's backends do and whose they are.
 func (w *watcher) activity(ctx context.Context) {
 	all, err := w.backends(ctx)
@@ -165,10 +191,11 @@ func (w *watcher) activity(ctx context.Context) {
 		return // the server is down, or we end
 	}
 	seen := map[string]bool{}
-	count := map[string]int{}
+	namesByLimit := map[string][]string{}
 	for _, b := range all {
-		count[b.DB]++
-		count[b.DB+"/"+b.User]++
+		for _, limit := range b.limits() {
+			namesByLimit[limit] = append(namesByLimit[limit], b.App)
+		}
 		found, _ := w.r.owners.Load(b.App)
 		own, _ := found.(*owner)
 		gone := own == nil || own.goneFor() >= 0
@@ -187,20 +214,10 @@ func (w *watcher) activity(ctx context.Context) {
 			w.lasts(key, limit, orphan, "%s", what)
 		}
 	}
-	for i := range w.r.dbs {
-		d := &w.r.dbs[i]
-		limits := map[string]int{}
-		if d.maxConns > 0 {
-			limits[d.server] = d.maxConns
-		}
-		for _, u := range users {
-			limits[d.server+"/"+u] = d.mostBackends(u)
-		}
-		for what, most := range limits {
-			if count[what] > most {
-				seen[what] = true
-				w.lasts(what, overFor, tooMany, "%d backends of %s, allowed are %d", count[what], what, most)
-			}
+	for what, most := range w.backendLimits() {
+		if names := namesByLimit[what]; len(names) > most {
+			seen[what] = true
+			w.lasts(what, overFor, tooMany, "%d backends of %s, allowed are %d: %q", len(names), what, most, names)
 		}
 	}
 	for key := range w.suspect {
