@@ -64,7 +64,10 @@ func setOptions(c syscall.RawConn, options []socketOption) (err error) {
 func tune(f *config.Fencepost) func(syscall.RawConn) {
 	return func(c syscall.RawConn) {
 		liveness := livenessOptions(f)
-		_ = setOptions(c, append(bufferOptions(f), liveness[:]...)) // Without its options the connection serves all the same.
+		options := append(bufferOptions(f), liveness[:]...)
+		// Package net turns keepalives on when it connects.
+		options = append(options, socketOption{!f.TCPKeepalive, unix.SOL_SOCKET, unix.SO_KEEPALIVE, 0})
+		_ = setOptions(c, options) // Without its options the connection serves all the same.
 	}
 }
 

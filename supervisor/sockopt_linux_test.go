@@ -51,6 +51,23 @@ func TestAPredecessorsListenerGetsTheNewOptions(t *testing.T) {
 	}
 }
 
+func TestServerConnectionsFollowTCPKeepalive(t *testing.T) {
+	t.Parallel()
+	server := try.Get(net.Listen("tcp", "127.0.0.1:0"))
+	t.Cleanup(func() { try.To(server.Close()) })
+	for isOn, want := range map[bool]int{false: 0, true: 1} {
+		conn := try.Get(net.Dial("tcp", server.Addr().String()))
+		raw := try.Get(conn.(*net.TCPConn).SyscallConn())
+		tune(&config.Fencepost{TCPKeepalive: isOn})(raw)
+		try.To(raw.Control(func(fd uintptr) {
+			if got := try.Get(unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_KEEPALIVE)); got != want {
+				t.Errorf("tcp_keepalive = %t, and SO_KEEPALIVE is %d", isOn, got)
+			}
+		}))
+		try.To(conn.Close())
+	}
+}
+
 const tcpSettings = `
 [fencepost]
 listen_port = %d

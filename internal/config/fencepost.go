@@ -287,11 +287,11 @@ type Fencepost struct {
 	// group apply only to new connections.
 	TCPKeepalive bool `group:"TCP" key:"tcp_keepalive" default:"true" reload:"yes"`
 	// Idle time before the first keepalive probe, in whole seconds. Lower it if a firewall drops idle connections. "0s" uses the
-	// system default.
+	// system default for clients, and 15 s for servers.
 	TCPKeepIdle time.Duration `key:"tcp_keepidle" default:"0s" min:"0s" max:"9h" reload:"yes"`
-	// Time between keepalive probes, in whole seconds. "0s" uses the system default.
+	// Time between keepalive probes, in whole seconds. "0s" uses the system default for clients, and 15 s for servers.
 	TCPKeepIntvl time.Duration `key:"tcp_keepintvl" default:"0s" min:"0s" max:"9h" reload:"yes"`
-	// Number of unanswered keepalive probes after which a connection is closed. 0 uses the system default.
+	// Number of unanswered keepalive probes after which a connection is closed. 0 uses the system default for clients, and 9 for servers.
 	TCPKeepCnt int `key:"tcp_keepcnt" default:"0" min:"0" max:"127" unit:"probes" reload:"yes"`
 	// How long sent data may remain unacknowledged before the connection is closed, in whole milliseconds (Linux). Set it to
 	// detect a broken network sooner. "0s" uses the system default.
