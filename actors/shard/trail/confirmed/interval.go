@@ -50,11 +50,21 @@ func (e estimate) confirmed() uint64 {
 	if !e.isFirst() {
 		needed = min(needed, e.from.Quorum.Needed)
 	}
-	positions := highest(needed, slices.Concat(e.connected(), e.departed(), e.unseen()))
-	if len(positions) < needed {
-		return 0
-	}
-	return min(slices.Min(positions), e.to.Flushed)
+	connected, unseen := e.connected(), e.unseen()
+	bySenders := reachedBy(needed, slices.Concat(connected, e.departed(), e.positions(unseen)))
+	// Each of those lists assumes the worst by itself, so one standby can stand in several and make a quorum alone.
+	byStandbys := reachedBy(needed, e.standbys(unseen))
+	position := max(reachedBy(needed, connected), min(bySenders, byStandbys))
+	return min(position, e.to.Flushed)
+}
+
+// standbys has one position for each standby that may have confirmed anything. A new sender counts as one more, because PostgreSQL
+// lets it make a quorum with the one that its standby has left behind.
+func (e estimate) standbys(unseen []role.Host) []uint64 {
+	names := slices.Concat(e.from.owners, unseen)
+	slices.Sort(names)
+	strangers := e.from.unlisted + len(e.to.sendersNotIn(&e.from))
+	return append(slices.Repeat([]uint64{unknown}, strangers), e.positions(slices.Compact(names))...)
 }
 
 // connected are the positions of the synchronous standbys that have a sender at the end of the interval.
@@ -93,8 +103,8 @@ func (e estimate) departed() (positions []uint64) {
 	return highest(len(named), positions)
 }
 
-// unseen are the positions of the hosts that may have had a sender which neither probe shows.
-func (e estimate) unseen() (positions []uint64) {
+// unseen are the hosts that may have had a sender which neither probe shows.
+func (e estimate) unseen() (names []role.Host) {
 	for _, name := range e.hosts.names() {
 		before, now := e.from.hosts[name], e.hosts[name]
 		isNoStandby := now.last.Verdict.OutOfRecovery() && !now.isPromotedFrom(&e.to)
@@ -103,16 +113,19 @@ func (e estimate) unseen() (positions []uint64) {
 		isCounted := hadSender || hasSender
 		hasAdvanced := e.isFirst() || now.received > before.received
 		if hasAdvanced && !isNoStandby && !isCounted {
-			positions = append(positions, e.position(name))
+			names = append(names, name)
 		}
 	}
-	return positions
+	return names
 }
 
 // ownersOf are the positions of all to whom the senders of a probe may belong.
 func (e estimate) ownersOf(p *probe) []uint64 {
-	positions := slices.Repeat([]uint64{unknown}, p.unlisted)
-	for _, name := range p.owners {
+	return append(slices.Repeat([]uint64{unknown}, p.unlisted), e.positions(p.owners)...)
+}
+
+func (e estimate) positions(names []role.Host) (positions []uint64) {
+	for _, name := range names {
 		positions = append(positions, e.position(name))
 	}
 	return positions
@@ -138,6 +151,14 @@ func (e estimate) isCurrent(h host) bool {
 		return !h.last.Asked.Before(e.to.Answered)
 	}
 	return !h.last.Asked.Before(e.since)
+}
+
+// reachedBy is the highest position that n of them have reached, or 0.
+func reachedBy(n int, positions []uint64) uint64 {
+	if len(positions) < n {
+		return 0
+	}
+	return slices.Min(highest(n, positions))
 }
 
 // highest returns the n highest positions, or all if there are fewer.
