@@ -86,7 +86,7 @@ func (c Config) withDefaults() *Config {
 // else: it connects anew.
 func Props(c Config) *actor.Props {
 	cfg := c.withDefaults()
-	return strategy.Props(func() actor.Actor { return &monitor{cfg: cfg} })
+	return strategy.Props(func() actor.Actor { return &monitor{cfg: cfg} }, strategy.WithDeepStack())
 }
 
 // monitor is the actor: it carries out what its machine decides.

@@ -87,11 +87,17 @@ func (w *worker) do(j job) any {
 	if lost != nil {
 		return dropped{w, lost}
 	}
-	if revoked := role.Omitted(w.link.query); len(revoked) > 0 && w.link.query != lastQuery {
+	if w.link.query != lastQuery {
+		w.logRevoked()
+	}
+	return probed{w, id, senseless}
+}
+
+func (w *worker) logRevoked() {
+	if revoked := role.Omitted(w.link.query); len(revoked) > 0 {
 		w.cfg.Log.Warn().Str("host", string(w.cfg.Host)).Strs("functions", revoked).
 			Str("hint", "Grant EXECUTE on them to the monitor's user, in the monitor's database.").Msg("monitor may not call some functions")
 	}
-	return probed{w, id, senseless}
 }
 
 // panics keeps a login that panics each time from flooding the log.
