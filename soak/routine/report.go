@@ -11,14 +11,17 @@ import (
 
 func (s *stage) summary() string {
 	var requests, failed, forbidden int
+	var longestCheckout time.Duration
 	for c, t := range s.tallies {
+		longestCheckout = max(longestCheckout, t.longestCheckout)
 		requests += t.requests
 		failed += len(t.failures)
 		if s.promise.covers(c) {
 			forbidden += len(t.failures)
 		}
 	}
-	return fmt.Sprintf("%s: %d requests, %d failed, %d of them against the promise", s.name, requests, failed, forbidden)
+	return fmt.Sprintf("%s: %d requests, %d failed, %d of them against the promise; longest checkout %d ms",
+		s.name, requests, failed, forbidden, longestCheckout.Milliseconds())
 }
 
 // report has a table with a row for each client, and a column for each kind of stage.
