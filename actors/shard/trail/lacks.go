@@ -55,7 +55,7 @@ func (t *Trail) lacksCommitsOfLine(o role.Observation, age time.Duration) (since
 	}
 	promotedAt := o.Asked
 	if s := t.standby(o.Host); s != nil {
-		if s.last.LSN > fork && !midRecord(s.last.LSN) && s.last.Timeline == primary.Timeline {
+		if s.received > fork && !midRecord(s.received) {
 			return since, true // it had received more, and was told to stop its recovery before that
 		}
 		isSameRun := s.last.Started.Equal(o.Started)
@@ -74,9 +74,22 @@ func (t *Trail) lacksCommitsOfLine(o role.Observation, age time.Duration) (since
 	return since, olderThanTrail || promotedAt.Sub(since) >= age
 }
 
+// noteReceived keeps how much of the line a standby has received. Its last answer alone does not tell that. After a restart it shows
+// only what it has replayed, until it streams again. Near the end of a promotion it already shows its new timeline.
+func (t *Trail) noteReceived(s *standby) {
+	if s.last.SystemID != t.line.last.SystemID || s.last.Timeline != t.line.last.Timeline {
+		return
+	}
+	if s.isStreaming() || s.last.LSN > s.received {
+		s.received = s.last.LSN
+	}
+}
+
+func (s *standby) isStreaming() bool { return s.last.Receiver != 0 || s.last.HasWALReceiver() }
+
 // noteReceiver keeps since when the standby has been cut off. Call it after each answer.
 func (s *standby) noteReceiver() {
-	getsWAL := s.last.Receiver != 0 || s.last.HasWALReceiver() || s.last.LagBytes != 0
+	getsWAL := s.isStreaming() || s.last.LagBytes != 0
 	switch {
 	case getsWAL:
 		s.cutOffSince = time.Time{}

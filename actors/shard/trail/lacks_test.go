@@ -28,6 +28,7 @@ func TestLacksOldCommits(t *testing.T) {
 		}
 	}
 	ended := func(count uint64) change { return func(o *role.Observation) { o.Ended = count } }
+	withoutReceiver := func(o *role.Observation) { o.LagKnown = false }
 	for name, c := range map[string]struct {
 		history func(w *world) bool
 		want    bool
@@ -81,6 +82,31 @@ func TestLacksOldCommits(t *testing.T) {
 			commit(w)
 			w.standby("b", 1, 100, received(900))
 			return w.lacks("b", 2, 100, restarted)
+		}},
+		"the same, when it is seen in recovery after its restart": {want: true, history: func(w *world) bool {
+			commit(w)
+			w.standby("b", 1, 100, received(900))
+			w.standby("b", 1, 100, restarted, withoutReceiver)
+			return w.lacks("b", 2, 100, restarted)
+		}},
+		"the same, when it is seen in recovery on its new timeline": {want: true, history: func(w *world) bool {
+			commit(w)
+			w.standby("b", 1, 100, received(900))
+			w.standby("b", 2, 100, received(900))
+			return w.lacks("b", 2, 100)
+		}},
+		"a standby that had other WAL, was rebuilt and lacks the last moment": {want: false, history: func(w *world) bool {
+			w.standby("b", 1, 5000)
+			commit(w)
+			w.standby("b", 1, 100, restarted)
+			return w.lacks("b", 2, 100, restarted)
+		}},
+		"one that had received more of an earlier primary": {want: false, history: func(w *world) bool {
+			w.standby("b", 1, 100, received(5000))
+			w.primary("c", 2, 150, 1, recovered(100))
+			w.primary("c", 2, 900, 2, recovered(100))
+			w.standby("b", 2, 150, restarted, withoutReceiver)
+			return w.lacks("b", 3, 150, restarted)
 		}},
 		"a clone on the primary's timeline": {want: true, history: func(w *world) bool {
 			commit(w)

@@ -48,6 +48,7 @@ type standby struct {
 	timeline     uint32           // the highest that it has shown
 	ahead        bool             // it has replayed WAL that the primary does not have
 	rejoined     bool             // it was remembered as forked, and has replayed the primary's WAL since
+	received     uint64           // how much of the line it has received, also before a restart
 	beyond       uint64           // the last position that it had received and the primary did not have
 	others       uint64           // what other standbys had received of the line while this one was still in recovery
 	outcomes     role.Outcomes    // at its last answer as a follower of the line
@@ -100,11 +101,12 @@ func (t *Trail) heardStandby(o role.Observation) {
 	case !o.Asked.After(s.last.Asked):
 		return
 	case !o.Started.Equal(s.last.Started):
-		*s = standby{astray: s.astray, told: s.told}
+		*s = standby{astray: s.astray, told: s.told, received: s.received}
 	}
 	s.before, s.last = s.last, o
 	s.timeline = max(s.timeline, o.Timeline)
 	s.noteReceiver()
+	t.noteReceived(s)
 	t.checkStandby(s, o)
 	t.noteOutcomes(s, o)
 	for _, other := range t.standbys {

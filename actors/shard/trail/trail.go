@@ -92,6 +92,7 @@ func (t *Trail) advance(o role.Observation) {
 	}
 	for _, s := range t.standbys {
 		s.compare(o)
+		t.noteReceived(s)
 		t.checkStandby(s, s.answeredBy(o.Asked))
 	}
 	if t.former != nil {
@@ -118,6 +119,7 @@ func (t *Trail) succeed(o role.Observation) {
 	for _, s := range t.standbys {
 		s.ahead, s.beyond, s.others = false, 0, 0
 		s.outcomes = role.Outcomes{}
+		s.received = 0
 	}
 	t.reviewForks(old.last, o)
 	t.advance(o)

@@ -148,6 +148,8 @@ func TestDelayedStandbyIsNotFollowed(t *testing.T) {
 
 	Must(t, delayed.Stop(t.Context(), pgcluster.Fast))
 	Must(t, delayed.Configure(map[string]string{"recovery_target": "immediate", "recovery_target_action": "promote", "recovery_min_apply_delay": "0"}))
+	// The pause lets a probe meet the restarted server in recovery, where it no longer shows what it had received.
+	Must(t, delayed.Configure(map[string]string{"recovery_end_command": "sleep 0.25"}))
 	Must(t, delayed.Start(t.Context()))
 	g.Notes(delayed.Addr(), "timeline=2", "read_only=no")
 	holdsWrites(g, primary, delayed)
