@@ -131,6 +131,26 @@ func TestCurrvalOutlastsItsSlowParse(t *testing.T) {
 	c.Says(t, "2 D[1] C[SELECT 1] Z[I]", Bind("", "s"), Execute("", 0), Sync)
 }
 
+// Each slow Parse begins lastval_wait anew, but a client that waits for the connection still gets its turn.
+func TestSlowParsesDoNotKeepAConnectionForGood(t *testing.T) {
+	t.Parallel()
+	l := NewNumbersLab(t, 1, "default_pool_size = 2", `lastval_wait = "300ms"`)
+	c, locker, other := MustLogin(t, l.Transaction()), MustLogin(t, l.Transaction()), MustLogin(t, l.Transaction())
+	l.KnowsCatalog(c)
+	locker.Does(t, "BEGIN", "SAVEPOINT unlocked")
+	c.Does(t, "INSERT INTO a DEFAULT VALUES")
+	Must(t, other.Send(Query("DELETE FROM a")))
+	Await(t, "the other client's statement has run", func() bool {
+		locker.Does(t, "LOCK plain")
+		Must(t, c.Send(Parse("", "SELECT count(*) FROM plain"), Sync))
+		locker.Does(t, "SELECT pg_sleep(0.4)", "ROLLBACK TO unlocked")
+		c.Says(t, "1 Z[I]")
+		rows, err := locker.Query("SELECT count(*) FROM a")
+		Must(t, err)
+		return rows == "0"
+	})
+}
+
 // A request that comes in pieces is judged when it is whole.
 func TestLastvalInPieces(t *testing.T) {
 	t.Parallel()
