@@ -97,11 +97,14 @@ func (s *Fencepost) linger(how admin.Shutdown) admin.Shutdown {
 	}
 	s.log.Info().Dur("drain_linger", limit).Int64("clients", serving(s)).Msg("lingering: connected clients are served until their pools replace them")
 	began := time.Now()
-	s.tree.toSessions(&frontend.Linger{Pings: frontend.NewPingRefusals(mono.Of(began), limit, serving(s))})
+	pings := frontend.NewPingRefusals(mono.Of(began), limit, serving(s))
+	pings.SetOthersRefuse(began, s.Fleet() != nil) // Members that were stopped at the same moment have not said so yet.
+	s.tree.toSessions(&frontend.Linger{Pings: pings})
 	recheck := time.Tick(time.Second)
 	return s.awaitClients(how, func() bool {
 		select {
-		case <-recheck:
+		case now := <-recheck:
+			pings.SetOthersRefuse(now, s.anotherMemberDrains())
 			return !s.clientsHaveAnotherWay()
 		default:
 			return time.Since(began) >= s.lingerLimit() // A reload may have shortened it.
@@ -127,6 +130,11 @@ func (s *Fencepost) clientsHaveAnotherWay() bool {
 	}
 	isReady := func(m cluster.MemberRow) bool { return !m.Self && m.State == cluster.Alive && !m.Draining }
 	return slices.ContainsFunc(s.describeFleet().Members, isReady)
+}
+
+func (s *Fencepost) anotherMemberDrains() bool {
+	drains := func(m cluster.MemberRow) bool { return !m.Self && m.State == cluster.Alive && m.Draining }
+	return s.Fleet() != nil && slices.ContainsFunc(s.describeFleet().Members, drains)
 }
 
 // haveSuccessor reports whether another process listens on the port that this one has left under so_reuseport.

@@ -1,8 +1,11 @@
 package fleets
 
 import (
+	"errors"
 	"testing"
 	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"fencepost/soak/fleet"
 	. "fencepost/test/e2e"
@@ -15,7 +18,9 @@ func TestReconnectClients(t *testing.T) {
 	client := func(database, sql string) *Raw {
 		return holder(t, Place{Addr: l.Members[1].Addr, Database: database}, sql, "user", fleet.User)
 	}
-	pooled, unchecked := client("transaction", "SELECT 2"), client("transaction", "SELECT 2")
+	pooled, err := l.Members[1].Connect(t.Context(), "transaction")
+	Must(t, err)
+	unchecked := client("transaction", "SELECT 2")
 	locker, working := client("transaction", "SELECT pg_advisory_lock(1)"), client("transaction", "BEGIN")
 	ofOtherDatabase := client("session", "SELECT 2")
 
@@ -26,14 +31,19 @@ func TestReconnectClients(t *testing.T) {
 	// Until the time is over, only a check of an old connection fails. Connections are spared in their first second.
 	console.Does(t, "RECONNECT_CLIENTS transaction 3600 FLEET")
 	newer, connected := client("transaction", "SELECT 2"), time.Now()
-	Await(t, "the newer connection is old enough", func() bool {
+	Await(t, "the newer connection is old enough, and has met a window of refusals", func() bool {
 		for _, c := range []*Raw{newer, locker, working, ofOtherDatabase} {
 			c.Asks(t, "SELECT 1", "1")
 		}
 		unchecked.Asks(t, "SELECT 2", "2")
-		return time.Since(connected) > 1500*time.Millisecond
+		return time.Since(connected) > 3200*time.Millisecond
 	})
-	pooled.Says(t, Administrator, Query("SELECT 1"))
+	var refusal *pgconn.PgError
+	Await(t, "a check fails", func() bool {
+		_, err := pooled.Exec(t.Context(), "SELECT 1")
+		return errors.As(err, &refusal)
+	})
+	Same(t, "the check's error", refusal.Severity+" "+refusal.Code, "FATAL 57P01")
 
 	began := time.Now()
 	console.Does(t, "RECONNECT_CLIENTS transaction 1 FLEET")
