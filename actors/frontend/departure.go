@@ -33,8 +33,9 @@ func (f *Frontend) interceptsPing(p []byte, refusals *PingRefusals, refusal func
 		return false
 	}
 	pool := clientPool{Application: f.application(), from: f.Conn.RemoteAddr().Addr()}
+	idle := f.Now().Sub(max(f.requested, f.connected))
 	switch {
-	case refusals.letsPass(pool, f.Now()):
+	case refusals.letsPass(pool, f.Now(), idle):
 		return false
 	case f.mustCheckPins():
 		f.Conn.Stash(p) // It comes here again after the check.
@@ -42,7 +43,7 @@ func (f *Frontend) interceptsPing(p []byte, refusals *PingRefusals, refusal func
 	case f.possiblePins() != 0:
 		return false
 	default:
-		refusals.noteRefusal(pool, f.Now())
+		refusals.noteRefusal(pool, f.Now(), idle)
 		f.fail(refusal())
 	}
 	return true

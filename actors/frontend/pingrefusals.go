@@ -28,8 +28,6 @@ const (
 type PingRefusals struct {
 	gap        time.Duration
 	lastCallAt mono.Time
-	// windowsUntil leaves the last third of the linger to the pools that ping too seldom to have met enough windows.
-	windowsUntil mono.Time
 
 	mu           sync.Mutex // guards the following fields
 	othersRefuse bool
@@ -49,12 +47,7 @@ type clientPool struct {
 // NewPingRefusals paces them so that all clients can have left after a third of the linger.
 func NewPingRefusals(now mono.Time, linger time.Duration, clients int64) *PingRefusals {
 	gap := linger / 3 / time.Duration(max(clients, 1))
-	return &PingRefusals{
-		gap:          min(gap, maxRefusalGap),
-		lastCallAt:   now.Add(linger - lastCall),
-		windowsUntil: now.Add(linger - linger/3),
-		retriesUntil: map[clientPool]mono.Time{},
-	}
+	return &PingRefusals{gap: min(gap, maxRefusalGap), lastCallAt: now.Add(linger - lastCall), retriesUntil: map[clientPool]mono.Time{}}
 }
 
 // SetOthersRefuse says whether other members may be refusing pings too. A pool's next connection may lead to one of them.
@@ -66,26 +59,27 @@ func (r *PingRefusals) SetOthersRefuse(now time.Time, othersRefuse bool) {
 	r.periodBegan = mono.Of(now).Add(-intoPeriod - refusalPeriod) // A loop's clock may be a little behind now.
 }
 
-func (r *PingRefusals) keepsToWindows(now mono.Time) bool {
-	return r.othersRefuse && now < r.windowsUntil
+// keepsToWindows is false for a connection that cannot expect two more pings, judging by how long it was idle. It might not leave in time.
+func (r *PingRefusals) keepsToWindows(now mono.Time, idle time.Duration) bool {
+	return r.othersRefuse && now.Add(2*idle) < r.lastCallAt
 }
 
 // letsPass notes a ping, and reports whether it must be served.
-func (r *PingRefusals) letsPass(pool clientPool, now mono.Time) bool {
+func (r *PingRefusals) letsPass(pool clientPool, now mono.Time, idle time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	isRetry := now < r.retriesUntil[pool]
 	delete(r.retriesUntil, pool)
-	isBetweenWindows := r.keepsToWindows(now) && now.Sub(r.periodBegan)%refusalPeriod >= refusalWindow
+	isBetweenWindows := r.keepsToWindows(now, idle) && now.Sub(r.periodBegan)%refusalPeriod >= refusalWindow
 	isTooSoon := isRetry || isBetweenWindows || now < r.next
 	return isTooSoon && now < r.lastCallAt
 }
 
-func (r *PingRefusals) noteRefusal(pool clientPool, now mono.Time) {
+func (r *PingRefusals) noteRefusal(pool clientPool, now mono.Time, idle time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	gap := r.gap
-	if r.keepsToWindows(now) {
+	if r.keepsToWindows(now, idle) {
 		gap /= 3 // As many clients have to leave in about a third of the time.
 	}
 	r.next = now.Add(gap)

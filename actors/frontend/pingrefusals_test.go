@@ -28,12 +28,12 @@ func TestMembersThatStopTogetherFailAtMostTwoChecksInARow(t *testing.T) {
 		for failed := 0; len(connections) > 0; {
 			member := connections[0]
 			connections = connections[1:]
-			if member.letsPass(clientPool{}, mono.Of(now)) {
+			if member.letsPass(clientPool{}, mono.Of(now), 3*time.Second) {
 				connections = append(connections, member)
 				failed = 0
 				now = now.Add(upTo(400 * time.Millisecond))
 			} else {
-				member.noteRefusal(clientPool{}, mono.Of(now))
+				member.noteRefusal(clientPool{}, mono.Of(now), 3*time.Second)
 				failed++
 			}
 			if failed == 2 {
@@ -46,12 +46,12 @@ func TestMembersThatStopTogetherFailAtMostTwoChecksInARow(t *testing.T) {
 	}
 }
 
-func TestLastThirdOfTheLingerHasNoWindows(t *testing.T) {
+func TestQuietConnectionWaitsForNoWindow(t *testing.T) {
 	began := time.Unix(1_800_000_000, 0)
-	refusals := NewPingRefusals(mono.Of(began), 150*time.Second, 100)
+	refusals := NewPingRefusals(mono.Of(began), 30*time.Second, 100)
 	refusals.SetOthersRefuse(began, true)
-	for at := 100 * time.Second; at < 110*time.Second; at += 100 * time.Millisecond {
-		if refusals.letsPass(clientPool{}, mono.Of(began.Add(at))) {
+	for at := time.Second; at < 30*time.Second; at += 100 * time.Millisecond {
+		if refusals.letsPass(clientPool{}, mono.Of(began.Add(at)), 25*time.Second) {
 			t.Fatalf("a ping passes after %v", at)
 		}
 	}
@@ -75,11 +75,11 @@ func TestPingsAreNotRefusedTwiceInARow(t *testing.T) {
 		{jobs, 149 * time.Second, false},
 	} {
 		now := mono.Time(ping.at)
-		if got := refusals.letsPass(ping.pool, now); got != ping.passes {
+		if got := refusals.letsPass(ping.pool, now, 0); got != ping.passes {
 			t.Errorf("the ping of %s at %v passes: %v", ping.pool.Name, ping.at, got)
 		}
 		if !ping.passes {
-			refusals.noteRefusal(ping.pool, now)
+			refusals.noteRefusal(ping.pool, now, 0)
 		}
 	}
 }
