@@ -29,6 +29,7 @@ more than docs/dev/soak.md allows. Run it in the root of the repository.`,
 	f.StringSliceVar(&o.Steps, "steps", o.Steps, "kinds of steps")
 	f.IntVar(&o.Count, "count", o.Count, "number of steps; 0: one of each kind")
 	f.IntVar(&o.FailoverEvery, "failover-every", o.FailoverEvery, "how many steps come between two failovers; 0: no failovers")
+	f.IntVar(&o.GrowTo, "grow-to", o.GrowTo, "how many members the step grow reaches; use 6 on two cores")
 	f.Uint64Var(&o.Seed, "seed", o.Seed, "seed of the order of the steps and of the requests; their timing does not repeat")
 	f.DurationVar(&o.Linger, "linger", o.Linger, "drain_linger of the members; 0: what init writes")
 	f.IntVar(&o.Limit, "limit", o.Limit, "fleet_max_server_connections; 0: none")

@@ -14,14 +14,14 @@ import (
 
 // This file has the steps in which members come and go. None of them edits a file.
 
-// resize grows the fleet to maxMembers, and shrinks it to its oldest and its newest member.
+// resize grows the fleet, and shrinks it to its oldest and its newest member.
 func (l *lab) resize(ctx context.Context) {
-	l.addMembers(ctx, maxMembers-len(l.members))
+	l.addMembers(ctx, l.options.GrowTo-len(l.members))
 	l.awaitNewConnections(ctx)
 	l.finishStage(ctx)
 
 	l.beginStage("shrink", sparesConfigured)
-	l.removeMembers(ctx, slices.Clone(l.members[1:maxMembers-1])...)
+	l.removeMembers(ctx, slices.Clone(l.members[1:len(l.members)-1])...)
 	l.finishStage(ctx)
 
 	l.beginStage("grow", sparesAll)
