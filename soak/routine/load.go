@@ -41,6 +41,7 @@ var allActions = []pools.Action{pools.Read, pools.Write, pools.Transaction}
 // startLoad returns when every pool has served a request.
 func (l *lab) startLoad(ctx context.Context) {
 	l.say("starting the applications")
+	l.raiseWeight()
 	applications := l.openApplications(ctx)
 	ctx, cancel := context.WithCancel(ctx)
 	l.stopLoad = func() {
