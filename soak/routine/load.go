@@ -32,16 +32,15 @@ type application struct {
 	pools   map[int]pools.Pool
 }
 
-// workTime is how long an application holds a connection before its first statement. Without it, connections would almost always be
-// in their pools, and a process that simply exits would seldom hit a request.
-const workTime = 100 * time.Millisecond
+// defaultWorkTime keeps connections out of their pools most of the time, so that a process that simply exits hits requests.
+// It also sets the rate of requests. At 100 ms they saturate two slow cores, and checkouts then wait for a processor.
+const defaultWorkTime = 600 * time.Millisecond
 
 var allActions = []pools.Action{pools.Read, pools.Write, pools.Transaction}
 
 // startLoad returns when every pool has served a request.
 func (l *lab) startLoad(ctx context.Context) {
 	l.say("starting the applications")
-	l.raiseWeight()
 	applications := l.openApplications(ctx)
 	ctx, cancel := context.WithCancel(ctx)
 	l.stopLoad = func() {
@@ -94,7 +93,8 @@ func (l *lab) openPools(ctx context.Context, a *application, kind pools.Kind, ta
 		login := l.login(a.String(), a.route.addrs)
 		login.Database = databases()[place]
 		login.Target = target
-		pool := try.Get(kind.Open(pools.Config{Login: login, Configured: a.configured, Lifetime: l.lifetime(), Dir: l.dir, WorkTime: workTime}))
+		config := pools.Config{Login: login, Configured: a.configured, Lifetime: l.lifetime(), Dir: l.dir, WorkTime: l.options.WorkTime}
+		pool := try.Get(kind.Open(config))
 		l.atClose(func() error {
 			pool.Close()
 			return nil
