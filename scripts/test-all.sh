@@ -12,7 +12,7 @@ steps=(
 	test-pam
 	test-proxies
 	test-haproxy
-	'soak-routine SOAKFLAGS=-grow-to=6' # Eight members saturate two slow cores, and the run judges times.
+	'soak-routine SOAKFLAGS=-grow-to=6 SOAKFLAGS+=-work-time=1s' # The defaults saturate two slow cores, and the run judges times.
 	test-parser
 	'twins STANDBY=true SCRIPTS=200' # From 200 scripts on, the twins check the standby's share of the reads.
 	race-actors

@@ -49,6 +49,7 @@ func (l *lab) startLoad(ctx context.Context) {
 	}
 	for _, a := range applications {
 		l.load.Go(func() { l.drive(ctx, a) })
+		pause(ctx, meanPause) // The first connections have expired by now, and all pools would log in at the same instant.
 	}
 	if !l.options.PgBouncer {
 		l.load.Go(func() { l.watchHeadlines(ctx) })
