@@ -12,7 +12,6 @@ steps=(
 	test-pam
 	test-proxies
 	test-haproxy
-	'soak-routine SOAKFLAGS=-grow-to=6 SOAKFLAGS+=-work-time=1s' # The defaults saturate two slow cores, and the run judges times.
 	test-parser
 	'twins STANDBY=true SCRIPTS=200' # From 200 scripts on, the twins check the standby's share of the reads.
 	race-actors
@@ -42,6 +41,10 @@ printf '== %4d s  make %s\n' $SECONDS "${idle_steps[*]}"
 wait $idle_session || failed+=("make ${idle_steps[*]}")
 trap - EXIT
 cat "$idle_log"
+
+# This run judges times, so nothing runs beside it. Its defaults saturate two slow cores.
+printf '== %4d s  make soak-routine\n' $SECONDS
+make soak-routine SOAKFLAGS='-grow-to 6 -work-time 1s' || failed+=('make soak-routine')
 
 printf '== %4d s  tests that were left out\n' $SECONDS
 out/test/tally -audit test/left-out.txt <"$record" || failed+=('the check for tests that were left out')
