@@ -42,9 +42,9 @@ wait $idle_session || failed+=("make ${idle_steps[*]}")
 trap - EXIT
 cat "$idle_log"
 
-# This run judges times, so nothing runs beside it. Its defaults saturate two slow cores.
+# This run judges times, so nothing runs beside it. Eight members saturate two slow cores.
 printf '== %4d s  make soak-routine\n' $SECONDS
-make soak-routine SOAKFLAGS='-grow-to 6 -work-time 1s' || failed+=('make soak-routine')
+make soak-routine SOAKFLAGS='-grow-to 6' || failed+=('make soak-routine')
 
 printf '== %4d s  tests that were left out\n' $SECONDS
 out/test/tally -audit test/left-out.txt <"$record" || failed+=('the check for tests that were left out')
