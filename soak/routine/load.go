@@ -94,7 +94,7 @@ func (l *lab) openPools(ctx context.Context, a *application, kind pools.Kind, ta
 		login := l.login(a.String(), a.route.addrs)
 		login.Database = databases()[place]
 		login.Target = target
-		config := pools.Config{Login: login, Configured: a.configured, Lifetime: l.lifetime(), Dir: l.dir, WorkTime: l.options.WorkTime}
+		config := pools.Config{Login: login, Configured: a.configured, Lifetime: l.lifetime(), Dir: l.dir, WorkTime: l.workTime(a, kind)}
 		pool := try.Get(kind.Open(config))
 		l.atClose(func() error {
 			pool.Close()
@@ -105,6 +105,15 @@ func (l *lab) openPools(ctx context.Context, a *application, kind pools.Kind, ta
 			try.To(fmt.Errorf("first request of %s: %w", a, err))
 		}
 	}
+}
+
+// workTime is shorter for a psycopg_pool that checks its connections. It needs about ten requests for each of them to leave
+// members that stop together without a long sleep (docs/fleet.md), and the linger here is a fraction of the usual one.
+func (l *lab) workTime(a *application, kind pools.Kind) time.Duration {
+	if a.configured && kind.Name == pools.PsycopgPool.Name {
+		return min(l.options.WorkTime, 100*time.Millisecond)
+	}
+	return l.options.WorkTime
 }
 
 // drive sends requests until ctx ends.
