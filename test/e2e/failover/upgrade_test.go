@@ -57,14 +57,19 @@ func (u heldUpgrade) startAfterKill() {
 
 func TestUpgradeKeepsForget(t *testing.T) {
 	t.Parallel()
-	for _, variant := range []string{"state file", "no state file", "frozen"} {
+	for _, variant := range []string{"state file", "no state file", "frozen", "last release"} {
 		t.Run(variant, func(t *testing.T) {
 			t.Parallel()
+			var oldProgram string
+			if variant == "last release" {
+				oldProgram, _ = ReleasedProgram(t, fetch.LastRelease)
+			}
+			hasStateFile := variant == "state file" || variant == "last release"
 			var shard []string
-			if variant == "state file" {
+			if hasStateFile {
 				shard = append(shard, stateFile(t))
 			}
-			u := newHeldUpgrade(t, "", shard...)
+			u := newHeldUpgrade(t, oldProgram, shard...)
 			if variant == "frozen" {
 				Must(t, u.old.Signal(syscall.SIGSTOP))
 			}
@@ -74,7 +79,7 @@ func TestUpgradeKeepsForget(t *testing.T) {
 			Must(t, u.primary.Start(t.Context()))
 			u.Writes(u.primary)
 			u.By("a write of the old process", u.primary)(u.client.Where(true))
-			if variant == "state file" {
+			if hasStateFile {
 				u.startAfterKill()
 				passesOver(u.Group, u.copied)
 			}
@@ -90,10 +95,10 @@ func TestUpgradeKeepsAccept(t *testing.T) {
 	u.By("a write of the old process", u.copied)(u.client.Where(true))
 }
 
-// A released process cannot be told. The operator hears so, and what it writes to the state file does not count.
+// A process of version 0.4.0 cannot be told. The operator hears so, and what it writes to the state file does not count.
 func TestUpgradeFromTheReleaseKeepsForget(t *testing.T) {
 	t.Parallel()
-	released, _ := ReleasedProgram(t, fetch.LastRelease)
+	released, _ := ReleasedProgram(t, Release040)
 	u := newHeldUpgrade(t, released, stateFile(t))
 	console := u.Console()
 	defer console.Terminate()

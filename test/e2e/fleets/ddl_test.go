@@ -24,10 +24,13 @@ func catalogAt(t *testing.T, m *fleet.Member) (rows []product.Row, isKnown bool)
 	return rows, slices.ContainsFunc(rows, func(row product.Row) bool { return row["state"] == "known" })
 }
 
-// The catalogs last for an hour, so only a message can tell a member of DDL. The first member is a released one, which ignores it.
+// The catalogs last for an hour, so only a message can tell a member of DDL. The first member is a released one, which must not complain of it.
 func TestDDLReachesTheFleet(t *testing.T) {
 	t.Parallel()
-	old, _ := ReleasedProgram(t, Releases[len(Releases)-1])
+	WithRecentReleases(t, checkDDLReachesTheFleet)
+}
+
+func checkDDLReachesTheFleet(t *testing.T, old string) {
 	l := StartFleet(t, fleet.Config{Programs: []string{old}, Lines: []string{CatalogStaysKnown}})
 	Must(t, l.Primary().ExecIn(t.Context(), fleet.Database, "GRANT ALL ON SCHEMA public TO PUBLIC"))
 	relaying, hearing := l.Members[1], l.Members[2]

@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"fencepost/soak/fleet"
-	"fencepost/soak/rig/fetch"
 	"fencepost/soak/rig/pgcluster"
 	"fencepost/soak/rig/product"
 	. "fencepost/test/e2e"
@@ -261,7 +260,7 @@ func TestForceEndsPinnedClientsOfAnotherMember(t *testing.T) {
 
 func TestForceNamesAReleasedMember(t *testing.T) {
 	t.Parallel()
-	old, _ := ReleasedProgram(t, fetch.LastRelease)
+	old, _ := ReleasedProgram(t, Release040)
 	l := StartFleet(t, fleet.Config{Members: 2, Programs: []string{old}})
 	c := holder(t, Place{Addr: l.Members[1].Addr, Database: "session"}, "SELECT 1", "user", fleet.User)
 	for _, command := range []string{"SWITCHOVER main WITH FORCE", "PAUSE FLEET WITH FORCE"} {

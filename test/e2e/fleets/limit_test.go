@@ -118,9 +118,24 @@ func TestFleetLimitMakesRoomForAListener(t *testing.T) {
 	server.stayedWithin(serverLimit, "a listener")
 }
 
-func TestFleetLimitBesideAReleasedMember(t *testing.T) {
+func TestFleetLimitIsSharedWithTheLastRelease(t *testing.T) {
 	t.Parallel()
 	program, _ := ReleasedProgram(t, fetch.LastRelease)
+	l := limited{StartFleet(t, fleet.Config{Programs: []string{program}, Change: withLimit(serverLimit)}), t}
+	server := l.count(l.Primary())
+	released, today := l.Members[0], l.Members[1]
+	for _, m := range []*fleet.Member{released, today} {
+		clients := l.load(m, crowd)
+		server.gives(mostOfLimit, m)
+		l.endWithoutErrors(clients)
+	}
+	server.stayedWithin(serverLimit, "the load leaves a released member")
+}
+
+// Version 0.4.0 does not know the fleet's limit, so the others leave it an equal share.
+func TestFleetLimitBesideAReleasedMember(t *testing.T) {
+	t.Parallel()
+	program, _ := ReleasedProgram(t, Release040)
 	l := limited{StartFleet(t, fleet.Config{Programs: []string{program}, Change: func(i int, s product.Settings) {
 		if i == 0 {
 			s["fencepost"]["max_server_connections"] = serverLimit / 3

@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"fencepost/actors/frontend/cancelkey"
 	"fencepost/soak/fleet"
-	"fencepost/soak/rig/fetch"
 	"fencepost/soak/rig/product"
 	. "fencepost/test/e2e"
 )
@@ -27,6 +27,7 @@ func TestReleasedMemberInTheFleet(t *testing.T) {
 
 func sharesAFleet(t *testing.T, release string) {
 	ctx := t.Context()
+	isAfter040 := slices.Index(Releases, release) > slices.Index(Releases, Release040)
 	old, _ := ReleasedProgram(t, release)
 	today, err := Program()
 	Must(t, err)
@@ -37,7 +38,8 @@ func sharesAFleet(t *testing.T, release string) {
 	l := StartFleet(t, fleet.Config{Programs: links, State: true,
 		Change: func(_ int, s product.Settings) {
 			s["fencepost"]["event_loop"] = "epoll" // the first release has no io_uring
-			if release == fetch.LastRelease {      // It compares this setting only if it is not at its default.
+			// These releases compare the setting only if it is not at its default.
+			if release == Release040 || isAfter040 {
 				Must(t, s.Add("[shards.main]\non_promotion = 'hold'"))
 			}
 		}})
@@ -61,11 +63,15 @@ func sharesAFleet(t *testing.T, release string) {
 	if cancels.Far == 0 || cancels.Missed+cancels.Foreign+len(cancels.Errors) > 0 {
 		t.Error(cancels)
 	}
-	// A released member does not answer a request about a process ID, so the caller must not get true.
 	caller := MustLogin(t, Place{Addr: l.Members[0].Addr, Database: "transaction"})
 	target := MustLogin(t, Place{Addr: l.Members[1].Addr, Database: "transaction"})
-	caller.Says(t, "E[55000] Z[I]", Query(fmt.Sprintf("SELECT pg_terminate_backend(%d)", target.PID|cancelkey.MinID)))
-	target.Asks(t, "SELECT 1", "1")
+	if isAfter040 {
+		caller.Asks(t, fmt.Sprintf("SELECT pg_terminate_backend(%d)", target.PID), "t")
+	} else {
+		// The member does not answer a request about a process ID, so the caller must not get true.
+		caller.Says(t, "E[55000] Z[I]", Query(fmt.Sprintf("SELECT pg_terminate_backend(%d)", target.PID|cancelkey.MinID)))
+		target.Asks(t, "SELECT 1", "1")
+	}
 	caller.Terminate()
 	target.Terminate()
 	calm()
