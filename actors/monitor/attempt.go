@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"cmp"
 	"context"
 	"sync/atomic"
 	"time"
@@ -44,6 +45,11 @@ func (a *attempt) start(cfg Config, lastDatabase string) {
 // run blocks until a login has succeeded, or each has failed or has had Config.Limit. It begins in the database that worked last.
 func (a *attempt) run(cfg Config, lastDatabase string) {
 	a.database, a.failed = asItself(cfg.preferring(lastDatabase), a.open)
+	if a.failed != nil && a.failed.isFromMemory { // The shard takes a rejection for a sign of life.
+		probe := cfg
+		probe.User = probeUser
+		a.failed = cmp.Or(knockOnce(a.life, probe, &a.lateness), a.failed)
+	}
 	if a.failed != nil && a.failed.concernsLogin() {
 		a.borrow(cfg)
 	}

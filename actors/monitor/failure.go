@@ -20,6 +20,8 @@ type failure struct {
 	code     string // SQLSTATE, if the server said one
 	expected bool   // as Lost.Expected
 	err      error
+	// isFromMemory says that no connection was made, because PAM would have counted it.
+	isFromMemory bool
 }
 
 // errSilent is the cause of a failure whose time was over.

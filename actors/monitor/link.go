@@ -49,8 +49,8 @@ type link struct {
 // ends it, and later closes the link.
 func connect(life context.Context, cfg *Config, lateness *lateness) (*link, *failure) {
 	l, f := authenticate(life, cfg, lateness)
-	if f != nil || cfg.knocking {
-		return l, f
+	if f != nil {
+		return nil, f
 	}
 	if f := l.choose(); f != nil {
 		l.close()
@@ -84,7 +84,9 @@ func authenticate(life context.Context, cfg *Config, lateness *lateness) (*link,
 		return nil
 	})
 	if auth.IsPasswordRefused(err) { // Unlike f, err says when the next try is.
-		return nil, loginFailure(err, true)
+		refused := loginFailure(err, true)
+		refused.isFromMemory = f == nil
+		return nil, refused
 	}
 	if f != nil && f.code == pgerr.InvalidAuthorization && err != nil {
 		f.err = err // After a fallback to the other TLS mode, the first error says more than the last.

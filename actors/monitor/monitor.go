@@ -56,7 +56,6 @@ type Config struct {
 
 	Log zerolog.Logger
 
-	knocking   bool // the connection is to ask nothing
 	isBorrowed bool // the login is a pool's
 }
 

@@ -1,26 +1,76 @@
 package auth
 
 import (
+	"context"
 	"crypto/sha256"
 	"errors"
 	"io"
 	"time"
+
+	"fencepost/internal/wire"
 )
+
+// pamPatience bounds the wait for the answer to another login. pam_unix delays a refusal by about two seconds.
+const pamPatience = 3 * time.Second
 
 // Attempt is the login of one connection to a server. It withholds a password that Refusals speak against, and tells them the result.
 //
-// The connection is made in any case. Only the server can say whether it wants a password, and a monitor must see whether it is up.
-// PostgreSQL does not count a client that leaves at that question, since psql does so before it prompts.
+// As a rule it does so at the server's prompt, because only the server can say which password it wants. But PostgreSQL calls PAM before
+// it prompts (CheckPAMAuth in auth.c), and pam_faillock counts a client that leaves then. There, Begin prevents the connection.
 type Attempt struct {
-	Refusals *Refusals // nil: no password is withheld
-	Need     Need
-	Address  string
-	Began    time.Time
+	Refusals                *Refusals // nil: no password is withheld
+	Need                    Need
+	Address, User, Database string
 
-	unanswered *offer // the password that was sent and not yet accepted
-	withheld   *PasswordError
-	endTrial   func() // nil unless other logins may wait for this one
-	failed     error  // why the reader of Login has given up
+	inClearText offer // what PAM would get
+	unanswered  offer // the password that was sent and not yet accepted, or zero
+	withheld    *PasswordError
+	endTrial    func() // nil unless other logins may wait for this one
+	failed      error  // why the reader of Login has given up
+}
+
+func (a *Attempt) place() place { return place{a.Address, a.User, a.Database} }
+
+// Begin returns a *PasswordError if the connection must not be made. Otherwise End must follow. An optional login waits here for the
+// answer to another with the same password, for pamPatience at most, or until ctx ends.
+func (a *Attempt) Begin(ctx context.Context, c *Credentials) error {
+	password, _ := c.own().Plaintext()
+	a.inClearText = offer{a.Address, a.User, wire.AuthCleartext, sha256.Sum256([]byte(password))}
+	if a.Refusals == nil || !a.Refusals.mayAskInClearText(a.place()) {
+		return nil
+	}
+	if err := a.refusalOfPAM(); err != nil {
+		return err
+	}
+	var ended <-chan struct{}
+	a.endTrial, ended = a.Refusals.join(a.inClearText)
+	if ended == nil || a.Need != Optional {
+		return nil
+	}
+	limit := pamPatience
+	if deadline, ok := ctx.Deadline(); ok { // A slow login needs most of that time.
+		limit = min(limit, time.Until(deadline)/4)
+	}
+	select {
+	case <-ended:
+	case <-ctx.Done():
+	case <-time.After(limit):
+	}
+	return a.refusalOfPAM()
+}
+
+func (a *Attempt) refusalOfPAM() error {
+	if last, holds := a.Refusals.against(a.place(), a.inClearText, a.Need); holds && last.mayBeOfPAM() {
+		return a.errorFor(last)
+	}
+	return nil
+}
+
+func (a *Attempt) errorFor(last refusal) *PasswordError {
+	if last.wasNotSent() { // Not even a monitor tries that again.
+		return &PasswordError{answer: last.answer, need: Optional, wasWithheld: true}
+	}
+	return &PasswordError{answer: last.answer, need: a.Need, wasWithheld: true}
 }
 
 // Login is Credentials.Login for this attempt. End must follow.
@@ -51,36 +101,55 @@ func (a *Attempt) End(err error) error {
 	if a.withheld != nil {
 		return a.withheld
 	}
-	if a.unanswered == nil || !Refuses(err) {
+	if a.unanswered == (offer{}) || !Refuses(err) {
 		return err
 	}
 	if a.Refusals != nil {
-		a.Refusals.noteRefused(*a.unanswered, err)
+		a.Refusals.noteRefused(a.place(), a.unanswered, err)
 	}
 	return &PasswordError{answer: err, need: a.Need}
 }
 
 // offer is called before a secret or its proof is sent. It fails if the secret must be withheld.
-func (a *Attempt) offer(user string, method uint32, secret []byte) error {
-	o := offer{address: a.Address, user: user, method: method, digest: sha256.Sum256(secret)}
-	if a.Refusals != nil {
-		a.release() // A server may ask twice.
-		a.endTrial = a.Refusals.join(o)
-		if answer := a.Refusals.against(o, a); answer != nil {
-			a.withheld = &PasswordError{answer: answer, need: a.Need, wasWithheld: a.Need != ForClient}
-			return a.withheld
+func (a *Attempt) offer(method uint32, secret []byte) error {
+	o := offer{a.Address, a.User, method, sha256.Sum256(secret)}
+	a.unanswered = o
+	if a.Refusals == nil {
+		return nil
+	}
+	leadsSinceBegin := a.endTrial != nil && o == a.inClearText
+	if !leadsSinceBegin {
+		a.release()
+		var ended <-chan struct{}
+		a.endTrial, ended = a.Refusals.join(o)
+		if ended != nil && a.Need != ForClient {
+			select {
+			case <-ended:
+			case <-time.After(patience):
+			}
 		}
 	}
-	a.unanswered = &o
+	if last, holds := a.Refusals.against(a.place(), o, a.Need); holds {
+		a.withheld = a.errorFor(last)
+		return a.withheld
+	}
 	return nil
+}
+
+// hangUp returns why a request cannot be answered. PAM counts that like a wrong password, so it is remembered as one.
+func (a *Attempt) hangUp(request uint32, why error) error {
+	if a.Refusals != nil && request == wire.AuthCleartext {
+		a.Refusals.noteRefused(a.place(), a.inClearText, why)
+	}
+	return why
 }
 
 // accepted is called at AuthenticationOk. A later error, such as that of a role with NOLOGIN, is not about the password.
 func (a *Attempt) accepted() {
-	if a.unanswered != nil && a.Refusals != nil {
-		a.Refusals.noteAccepted(*a.unanswered)
+	if a.Refusals != nil {
+		a.Refusals.noteAccepted(a.place(), a.unanswered)
 	}
-	a.unanswered = nil
+	a.unanswered = offer{}
 	a.release()
 }
 

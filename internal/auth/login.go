@@ -74,7 +74,7 @@ func (l *login) next() error {
 	}
 	// Behind a message that was not seen whole the driver would read the server itself.
 	if l.mustBind && request != wire.AuthSASL && m[0] != wire.MsgErrorResponse && (l.over || !aside(m[0])) {
-		return pgerr.ServerUnbound()
+		return l.attempt.hangUp(request, pgerr.ServerUnbound())
 	}
 	if ok {
 		switch request {
@@ -83,7 +83,7 @@ func (l *login) next() error {
 		case wire.AuthCleartext:
 			password, ok := l.credentials.own().Plaintext()
 			if !ok {
-				return pgerr.NoServerPassword(l.credentials.user)
+				return l.attempt.hangUp(request, pgerr.NoServerPassword(l.credentials.user))
 			}
 			return l.prove(request, []byte(password), append([]byte(password), 0))
 		case wire.AuthMD5:
@@ -146,7 +146,7 @@ func authRequest(m []byte) (request uint32, data []byte, ok bool) {
 
 // prove sends the answer that shows the knowledge of a secret, unless the attempt withholds that secret.
 func (l *login) prove(method uint32, secret, body []byte) error {
-	if err := l.attempt.offer(l.credentials.user, method, secret); err != nil {
+	if err := l.attempt.offer(method, secret); err != nil {
 		return err
 	}
 	return l.answer(body)

@@ -2,8 +2,13 @@ package auth
 
 import (
 	"crypto/sha256"
+	"errors"
+	"strings"
 	"sync"
 	"time"
+
+	"fencepost/internal/pgerr"
+	"fencepost/internal/wire"
 )
 
 // Need says whom a login to a server is for. It decides whether a password that the server has refused is sent again, because a
@@ -11,7 +16,7 @@ import (
 type Need uint8
 
 const (
-	// ForClient sends the password unless the server has refused it since this login began.
+	// ForClient always sends the password.
 	ForClient Need = iota
 	// ForMonitor sends it again after a pause that grows.
 	ForMonitor
@@ -24,6 +29,8 @@ const (
 	longestPause = 5 * time.Minute
 	// maxRefusals bounds the memory, since a password_command can print a new password for each attempt.
 	maxRefusals = 4096
+	// maxPlaces bounds it too, since clients choose the names of databases.
+	maxPlaces = 16384
 )
 
 // PauseAfter is how long to wait after a refused password, if the wait before it was last. That is 0 at the first refusal.
@@ -36,8 +43,19 @@ func PauseAfter(last time.Duration) time.Duration {
 type Refusals struct {
 	mu  sync.Mutex // guards the maps and their values; nothing is called while it is held
 	all map[offer]*refusal
+	// latest is the last login at each place.
+	latest map[place]lastLogin
 	// trials are the passwords whose answer is awaited. Each channel is closed when the answer has been noted.
 	trials map[offer]chan struct{}
+}
+
+// place is what pg_hba.conf chooses a method by.
+type place struct{ address, user, database string }
+
+// lastLogin is what became of an offer. Its method is wire.AuthOk if the server has asked for nothing.
+type lastLogin struct {
+	offer
+	isAccepted bool
 }
 
 // offer is a password as one server gets it. The method counts, because pg_hba.conf can send a user to LDAP for one database only.
@@ -48,15 +66,23 @@ type offer struct {
 }
 
 type refusal struct {
-	answer error // the server's
-	// at is when the pause began, and latest when the server last gave that answer.
-	at, latest time.Time
-	pause      time.Duration
-	// worksElsewhere says that another server has let the user in since. This one may only have been behind in its replay.
+	answer error     // the server's, or why its prompt got no password
+	at     time.Time // when the pause began
+	pause  time.Duration
+	// worksElsewhere says that the user has logged in since, at another server or with another password. The server may only have been
+	// behind in its replay, or in a rotation.
 	worksElsewhere bool
 }
 
 func (r *refusal) isPausing() bool { return time.Since(r.at) < r.pause }
+
+// wasNotSent reports whether Fencepost could not answer the prompt, which time does not change.
+func (r *refusal) wasNotSent() bool { return errors.As(r.answer, new(*pgerr.Error)) }
+
+// mayBeOfPAM goes by the text, because LDAP has the same SQLSTATE. Every translation of the message names the method.
+func (r *refusal) mayBeOfPAM() bool {
+	return r.wasNotSent() || strings.Contains(r.answer.Error(), "PAM")
+}
 
 // Forget gives every password another try.
 func (r *Refusals) Forget() {
@@ -65,19 +91,45 @@ func (r *Refusals) Forget() {
 	r.all = nil
 }
 
-// join makes the logins of a burst send a password only once before they know the answer. The first one gets a function that it must call
-// after it has noted its result. The others wait for that, for patience at most.
-func (r *Refusals) join(o offer) (end func()) {
-	r.mu.Lock()
-	if trial := r.trials[o]; trial != nil {
-		r.mu.Unlock()
-		select {
-		case <-trial:
-		case <-time.After(patience):
-		}
-		return nil
+// AsksInClearText reports whether the last such login met the prompt that PAM uses. r may be nil.
+func (r *Refusals) AsksInClearText(address, user, database string) bool {
+	if r == nil {
+		return false
 	}
+	r.mu.Lock()
 	defer r.mu.Unlock()
+	return r.latest[place{address, user, database}].method == wire.AuthCleartext
+}
+
+// MayHangUpOnPAM reports whether a login has no password in plain text, and is not known to do without.
+func (r *Refusals) MayHangUpOnPAM(s Source, user, database string) bool {
+	c, isFixed := s.(*Credentials)
+	return isFixed && c.own().kind != kindPlain && r.mayAskInClearText(place{user: user, database: database})
+}
+
+// mayAskInClearText assumes of a new place that its server has the same pg_hba.conf as the others.
+func (r *Refusals) mayAskInClearText(p place) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if last, isKnown := r.latest[p]; isKnown {
+		return last.method == wire.AuthCleartext
+	}
+	for other, last := range r.latest {
+		if other.user == p.user && other.database == p.database && last.method != wire.AuthCleartext {
+			return false
+		}
+	}
+	return true
+}
+
+// join makes the logins of a burst send a password only once before they know the answer. The first one gets a function that it must call
+// after it has noted its result. The others get a channel that is closed then.
+func (r *Refusals) join(o offer) (end func(), ended <-chan struct{}) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if trial := r.trials[o]; trial != nil {
+		return nil, trial
+	}
 	if r.trials == nil {
 		r.trials = map[offer]chan struct{}{}
 	}
@@ -87,27 +139,43 @@ func (r *Refusals) join(o offer) (end func()) {
 		defer r.mu.Unlock()
 		close(r.trials[o])
 		delete(r.trials, o)
-	}
+	}, nil
 }
 
-// against returns the server's answer if that keeps an attempt from sending a password, and otherwise nil.
-func (r *Refusals) against(o offer, a *Attempt) error {
+// against returns the refusal that keeps a login from sending a password, if there is one.
+func (r *Refusals) against(p place, o offer, need Need) (refusal, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	last := r.all[o]
-	if last == nil || a.Need == ForClient && !last.latest.After(a.Began) {
-		return nil
+	if last == nil || need == ForClient || r.worksAt(p, o) {
+		return refusal{}, false
 	}
-	triesAgain := a.Need == ForMonitor || last.worksElsewhere
-	if triesAgain && !last.isPausing() {
-		return nil
-	}
-	return last.answer
+	triesAgain := (need == ForMonitor || last.worksElsewhere) && !last.wasNotSent()
+	return *last, !triesAgain || last.isPausing()
 }
 
-func (r *Refusals) noteRefused(o offer, answer error) {
+// worksAt needs mu. A password can work in one database although another, with a directory of its own, refuses it.
+func (r *Refusals) worksAt(p place, o offer) bool { return r.latest[p] == lastLogin{o, true} }
+
+// setLatest needs mu.
+func (r *Refusals) setLatest(p place, last lastLogin) {
+	if r.latest == nil || len(r.latest) >= maxPlaces {
+		r.latest = map[place]lastLogin{}
+	}
+	r.latest[p] = last
+}
+
+func (r *Refusals) noteRefused(p place, o offer, answer error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.worksAt(p, o) { // The password has changed, and probably for all databases.
+		for other := range r.latest {
+			if r.worksAt(other, o) {
+				r.latest[other] = lastLogin{offer: o}
+			}
+		}
+	}
+	r.setLatest(p, lastLogin{offer: o})
 	if r.all == nil || len(r.all) >= maxRefusals {
 		r.all = map[offer]*refusal{}
 	}
@@ -117,21 +185,26 @@ func (r *Refusals) noteRefused(o offer, answer error) {
 	case !last.isPausing(): // A burst of logins counts once.
 		r.all[o] = &refusal{answer: answer, at: time.Now(), pause: PauseAfter(last.pause)}
 	}
-	r.all[o].latest = time.Now()
 }
 
-// noteAccepted ends the user's refusals at that server, whose count of failures begins anew. If the server has changed its mind about
-// the password, the others have probably done so too.
-func (r *Refusals) noteAccepted(accepted offer) {
+// noteAccepted eases the user's refusals at that server, whose count of failures begins anew. If the server has changed its mind about
+// the password, the others have probably done so too. A database that has taken the password all along shows neither.
+func (r *Refusals) noteAccepted(p place, accepted offer) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	isNews := !r.worksAt(p, accepted)
+	r.setLatest(p, lastLogin{accepted, true})
 	wasRefused := r.all[accepted] != nil
 	for o, last := range r.all {
+		isSameServer := o.address == accepted.address
 		switch {
-		case o.user != accepted.user:
-		case o.address == accepted.address || wasRefused:
+		case o.user != accepted.user, last.wasNotSent():
+		case isNews && wasRefused && o.digest == accepted.digest:
 			delete(r.all, o)
-		default:
+		case isNews && isSameServer: // Logins with the user's other password may still be under way.
+			last.pause = firstPause
+			last.worksElsewhere = true
+		case !isSameServer:
 			last.worksElsewhere = true
 		}
 	}

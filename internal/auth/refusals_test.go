@@ -3,7 +3,6 @@ package auth
 import (
 	"bytes"
 	"io"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,14 +16,13 @@ import (
 type counting struct {
 	refusals          *Refusals
 	address, password string
-	delay             time.Duration // of a connect, and of a refusal
+	database          string
 	wrong             int
 }
 
 func (s *counting) admits(t *testing.T, source Source, need Need) bool {
 	err := source.LogIn(t.Context(), Server{}, func(c *Credentials) error {
-		attempt := &Attempt{Refusals: s.refusals, Need: need, Address: s.address, Began: time.Now()}
-		time.Sleep(s.delay)
+		attempt := &Attempt{Refusals: s.refusals, Need: need, Address: s.address, User: "u", Database: s.database}
 		said := wire.AppendAuthCleartext(nil)
 		password, _ := c.own().Plaintext()
 		if password == s.password {
@@ -33,7 +31,6 @@ func (s *counting) admits(t *testing.T, source Source, need Need) bool {
 		var sent bytes.Buffer
 		_, err := io.ReadAll(attempt.Login(c, bytes.NewReader(said), &sent))
 		if sent.Len() > 0 && password != s.password {
-			time.Sleep(s.delay)
 			s.wrong++
 			err = &pgconn.PgError{Code: "28P01"}
 		}
@@ -96,23 +93,33 @@ func TestWithheldPasswordsDoNotMisleadAChange(t *testing.T) {
 	})
 }
 
-func TestBurstSendsAWrongPasswordOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := &counting{refusals: new(Refusals), password: "old", delay: 10 * time.Millisecond}
-		change := NewChange("u", "old", "new")
-		s.admits(t, change, ForClient)
-		s.password = "new"
-		var logins sync.WaitGroup
-		for range 20 {
-			logins.Go(func() {
-				if !s.admits(t, change, ForClient) {
-					t.Error("a login has failed")
-				}
-			})
+func TestDatabasesWithTheirOwnDirectories(t *testing.T) {
+	refusals, c := new(Refusals), NewCredentials("u", "old")
+	refusing := &counting{refusals: refusals, database: "a", password: "other"}
+	taking := &counting{refusals: refusals, database: "b", password: "old"}
+	taking.admits(t, c, ForClient)
+	for range 10 {
+		refusing.admits(t, c, Optional)
+		if !taking.admits(t, c, Optional) {
+			t.Fatal("one database's refusal counts for another, where the password works")
 		}
-		logins.Wait()
-		if s.wrong != 1 {
-			t.Errorf("%d wrong passwords", s.wrong)
+	}
+	if refusing.wrong != 1 {
+		t.Errorf("%d wrong passwords", refusing.wrong)
+	}
+}
+
+func TestTenantsShareAChangeOfThePassword(t *testing.T) {
+	s, c := &counting{refusals: new(Refusals)}, NewCredentials("u", "old")
+	for _, s.password = range []string{"old", "new"} {
+		for _, s.database = range []string{"a", "b", "c"} {
+			s.admits(t, c, Optional)
 		}
-	})
+	}
+	s.password = "old"
+	s.admits(t, c, ForClient)
+	s.database = "a"
+	if !s.admits(t, c, Optional) || s.wrong != 1 {
+		t.Errorf("after %d wrong passwords, one tenant's client must free the others", s.wrong)
+	}
 }

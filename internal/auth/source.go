@@ -38,10 +38,21 @@ func Refuses(err error) bool {
 	return errors.As(err, &answer) && strings.HasPrefix(answer.SQLState(), "28")
 }
 
+// HasTwoPasswords reports whether a password is being changed. If the first try of LogIn is withheld, such a Source tries the other
+// password, and then that one again.
+func HasTwoPasswords(s Source) bool {
+	c, isFixed := s.(*Credentials)
+	_, isChange := s.(*Change)
+	return isChange || isFixed && c.choice()
+}
+
 // LogIn implements Source: fixed credentials are their own. While clients log in with an old and with a new password, the keys of both are
 // known, and the server takes one.
 func (c *Credentials) LogIn(_ context.Context, _ Server, login func(*Credentials) error) error {
 	err := login(c)
+	if IsPasswordWithheld(err) && c.choice() {
+		err = login(c)
+	}
 	if Refuses(err) && c.choice() {
 		return login(c)
 	}
@@ -66,7 +77,7 @@ type knowledge int
 const (
 	untried knowledge = iota
 	taken             // both[first], the last time that one was tried
-	neither           // by the last login that has ended: each tries one then, which makes no more wrong attempts than a single password
+	neither           // by the last login that has ended; its database may be the only one that refuses them
 )
 
 // patience bounds the wait for another login to find out which password is right: its server may be down, this one's not.
@@ -98,22 +109,26 @@ func (s *Change) LogIn(ctx context.Context, _ Server, login func(*Credentials) e
 			return ctx.Err()
 		}
 	}
-	c, again := s.present()
+	c, bothWereRefused := s.present()
 	err := login(c)
 	other := s.learn(c, err)
-	if !Refuses(err) || !again {
+	if !Refuses(err) {
 		return err
 	}
-	wasWithheld := IsPasswordWithheld(err)
-	for _, next := range []*Credentials{other, c} { // c again: the server may have changed its mind between the two
+	remaining := []*Credentials{other}
+	if !bothWereRefused || IsPasswordWithheld(err) {
+		remaining = append(remaining, c) // The server may change its mind between the two.
+	}
+	for _, next := range remaining {
 		more := login(next)
 		s.learn(next, more)
 		if !Refuses(more) {
 			return more
 		}
-		if wasWithheld || IsPasswordWithheld(more) { // The server was not asked about both, so a client's login must still try both.
+		if IsPasswordWithheld(more) {
 			return err
 		}
+		err = more
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -127,11 +142,11 @@ func (s *Change) knows() knowledge {
 	return s.know
 }
 
-// present returns what to try first, and whether the other one may be tried after it.
-func (s *Change) present() (c *Credentials, again bool) {
+// present returns what to try first, and whether the last login has failed with both.
+func (s *Change) present() (c *Credentials, bothWereRefused bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.both[s.first], s.know != neither
+	return s.both[s.first], s.know == neither
 }
 
 // learn notes what came of a login with c, and returns the other credentials.

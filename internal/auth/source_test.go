@@ -102,15 +102,15 @@ func TestChangeTriesOnce(t *testing.T) {
 		t.Errorf("later: %d failed, %d wrong attempts", failed, server.wrong)
 	}
 
-	// With neither it is one attempt a login, and the right one is found again.
+	// With neither each login tries both, since its database may take one.
 	server.set("another")
 	for range 5 {
 		if source.LogIn(t.Context(), Server{}, server.login) == nil {
 			t.Error("let in")
 		}
 	}
-	if server.wrong != 7 {
-		t.Errorf("%d wrong attempts in 5 logins, want 7", server.wrong)
+	if server.wrong != 11 {
+		t.Errorf("%d wrong attempts in 5 logins, want 11", server.wrong)
 	}
 
 	// It is changed while a login tries one after the other.

@@ -9,7 +9,6 @@ import (
 	"net"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -38,7 +37,13 @@ type Login struct {
 // Try calls attempt with each password and each TLS mode that is worth a try, and returns the error that says most. attempt adds a
 // DialFunc, which also agrees on TLS, and connects.
 func (l Login) Try(ctx context.Context, attempt func(*pgconn.Config, tlsconf.Mode) error) error {
+	need := l.Need
+	// In a burst of clients, one finds out that the password has changed. The others then begin with the other password.
+	if need == auth.ForClient && auth.HasTwoPasswords(l.Source) {
+		need = auth.Optional
+	}
 	return l.Source.LogIn(ctx, l.Server, func(credentials *auth.Credentials) error {
+		defer func() { need = l.Need }()
 		cfg, err := l.config()
 		if err != nil {
 			return err
@@ -49,7 +54,11 @@ func (l Login) Try(ctx context.Context, attempt func(*pgconn.Config, tlsconf.Mod
 			if IsAccountRefused(last) {
 				return last
 			}
-			exchange := &auth.Attempt{Refusals: l.Refusals, Need: l.Need, Address: l.Address, Began: time.Now()}
+			exchange := &auth.Attempt{Refusals: l.Refusals, Need: need, Address: l.Address, User: l.User, Database: l.Database}
+			last = exchange.Begin(ctx, credentials)
+			if last != nil {
+				return last
+			}
 			own := cfg.Copy()
 			own.BuildFrontend = func(r io.Reader, w io.Writer) *pgproto3.Frontend {
 				return pgproto3.NewFrontend(exchange.Login(credentials, r, l.TLS.Answers(w)), exchange.ForDriver(w))

@@ -332,6 +332,7 @@ func (l *link) close() {
 func (a *Asker) open(ctx context.Context, at place) (*link, error) {
 	t := a.target
 	t.Host, t.Database, t.Name = at.host, at.database, a.shard.NameOf(at.host)
+	t.Refusals = &a.shard.Refusals // A client waits, so nothing is withheld. Other logins of this user learn from the answer.
 	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
 	defer cancel()
 	began := time.Now()

@@ -5,9 +5,14 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"fencepost/internal/auth"
+	"fencepost/internal/side"
 	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/testcert"
 	. "fencepost/test/e2e"
@@ -150,4 +155,45 @@ func TestMonitorBorrowsAPasswordOfAnotherMethod(t *testing.T) {
 	l.Pooler = StartPooler(t, l.Settings)
 	MustLogin(t, l.Transaction(), "user", "shop").Does(t, "SELECT 1")
 	l.Notes(l.Node.Addr(), "monitor=up")
+}
+
+// Two databases can ask two directories about the same user.
+func TestOneDatabaseRefusesWhatAnotherTakes(t *testing.T) {
+	t.Parallel()
+	for name, password := range map[string]string{"one password": `"old"`, "rotation": `["new", "old"]`} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			const section = "[databases.%s]\nshard = \"main\"\nuser = \"shop\"\npassword = %s\n"
+			l := newLockout(t, Front{Shard: otherMonitor, Lines: []string{`server_login_retry = "100ms"`, `server_lifetime = "0s"`},
+				Sections: fmt.Sprintf(section+section, "template1", password, "postgres", password)})
+			l.rules("host template1 shop all " + l.byLDAP("other") + "\nhost all shop all " + l.byLDAP("old"))
+			l.Pooler = StartPooler(t, l.Settings)
+			refusing, taking := l.Transaction(), l.Transaction()
+			refusing.Database, taking.Database = "template1", "postgres"
+			var refused sync.WaitGroup
+			t.Cleanup(refused.Wait)
+			refused.Go(func() {
+				for t.Context().Err() == nil {
+					whoIs(t.Context(), refusing, "shop", "old")
+				}
+			})
+			Await(t, "a refusal", func() bool { return l.failures() > 0 })
+			for range 30 {
+				_, err := whoIs(t.Context(), taking, "shop", "old")
+				Must(t, err)
+			}
+		})
+	}
+}
+
+// A source that the server refuses with TLS does not try the same password without it.
+func TestSourceSendsAWrongPasswordOnce(t *testing.T) {
+	t.Parallel()
+	l := newLockout(t, Front{})
+	l.setPassword("ldap", "new")
+	cfg, err := pgconn.ParseConfig("postgres://shop:old@" + l.Node.Addr() + "/postgres?sslmode=prefer")
+	Must(t, err)
+	_, err = side.Connect(t.Context(), cfg, time.Minute)
+	Same(t, "refused", auth.Refuses(err), true)
+	Same(t, "wrong passwords", l.failures(), 1)
 }

@@ -15,14 +15,10 @@ import (
 // system's library to the test's services.
 func TestPAMLogins(t *testing.T) {
 	t.Parallel()
-	modules, _ := filepath.Glob("/usr/lib/*/pam_wrapper/pam_matrix.so")
-	if len(modules) == 0 {
-		t.Fatal("pam_wrapper is missing: scripts/install.sh pam-wrapper")
-	}
 	dir, passwords := t.TempDir(), filepath.Join(t.TempDir(), "passwords")
 	for _, service := range []string{"pgbouncer", "own", "other"} {
 		Must(t, os.WriteFile(filepath.Join(dir, service), fmt.Appendf(nil,
-			"auth required pam_succeed_if.so quiet rhost = 127.0.0.1\nauth required %s passdb=%s\naccount required %[1]s passdb=%[2]s\n", modules[0], passwords), 0o600))
+			"auth required pam_succeed_if.so quiet rhost = 127.0.0.1\nauth required %s passdb=%s\naccount required %[1]s passdb=%[2]s\n", matrixModule(t), passwords), 0o600))
 	}
 	n, db := NewDatabase(t, "15")
 	l := &Lab{T: t, Node: n, DB: db, Pooler: StartPooler(t, Settings{Host: n.Addr(), DBName: db, Lines: []string{`auth_type = "pam"`},
@@ -43,4 +39,13 @@ func TestPAMLogins(t *testing.T) {
 	})
 	reload(l)
 	only(b, a)
+}
+
+// matrixModule is the PAM module that reads passwords from a file.
+func matrixModule(t *testing.T) string {
+	modules, _ := filepath.Glob("/usr/lib/*/pam_wrapper/pam_matrix.so")
+	if len(modules) == 0 {
+		t.Fatal("pam_wrapper is missing: scripts/install.sh pam-wrapper")
+	}
+	return modules[0]
 }
