@@ -108,6 +108,8 @@ func (all *findings) compareLogins(s *survey.Survey, others []member) {
 		})
 		shortage := f.shortageOfSockets(s)
 		switch {
+		case trial.Fault == survey.FaultOfPassword:
+			f.noteUntriedPassword()
 		case len(working) > 0 && trial.Fault == survey.FaultOfTLS && differInTLSMode(s.Fleet):
 			f.fact("The login works from %s, but the members differ in server_tls_sslmode, so the certificate may not be checked there.", listNames(working))
 		case len(working) > 0:
@@ -127,6 +129,14 @@ func (f *Finding) noteSoleRefusal() {
 		"or a client with wrong credentials connects only to it.")
 	f.Steps = slices.Insert(f.Steps, 0, "Try the same login on another member. If it works there, compare the user's password, auth_file and auth_hba_file "+
 		"of this member with that member's, correct them, and run RELOAD; on this process's admin console. If it fails there too, correct the client.")
+}
+
+// noteUntriedPassword names both causes, since no trial has told them apart.
+func (f *Finding) noteUntriedPassword() {
+	f.leadWithFact("Not every member reports this. The others have not tried the login, because that could lock the account. " +
+		"They may have another password, or only connections that are already open, so do not restart them.")
+	f.Steps = slices.Insert(f.Steps, 0, fmt.Sprintf("Compare the password of %s in the settings, password file, password_command or auth_file "+
+		"of this member with that on the others. If it differs, correct it, and run RELOAD; on this process's admin console.", f.userOfLogin()))
 }
 
 func differInTLSMode(fleet *cluster.Description) bool {
@@ -206,9 +216,6 @@ var localCauses = map[survey.LoginFault]localCause{
 	survey.FaultOfTLS: {"its TLS settings or files",
 		"Compare server_tls_ca_file, the other server_tls settings and their files on this member with those on a member that works, and check its clock. " +
 			"Then run RELOAD on this process's admin console."},
-	survey.FaultOfPassword: {"its password",
-		"Compare the password of {user} in the settings, password file, password_command or auth_file of this member with that on a member that works. " +
-			"Then run RELOAD on this process's admin console. Do not change the password on the server."},
 	survey.FaultOfCommand: {"its password_command fails",
 		"Run the password_command of {user} on this machine, as the system user that runs Fencepost, and repair what it reports, such as expired cloud credentials. " +
 			"Fencepost runs it again by itself, and SHOW TOKENS has its state. Do not change the password on the server."},

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -20,7 +21,7 @@ import (
 )
 
 // This file has all members try a login that fails at this one. Their open connections prove nothing, because those outlast an expired
-// certificate, a changed password and a new pg_hba.conf.
+// certificate and a new pg_hba.conf. A refused password is the exception: a try from each member would lock the account.
 
 // LoginVerb asks members to try a Login, whose fields are the arguments. The answer is an outcome. A failure adds its error and its LoginFault.
 const LoginVerb = "TRY LOGIN"
@@ -92,28 +93,36 @@ func (t *LoginTrials) Start(ops Process, logins []Login) {
 		w.pause = min(max(2*w.pause, firstTrialPause), lastTrialPause)
 		w.next = time.Now().Add(w.pause)
 		guard.Go(guard.LogOnly, func() { // It ends with the members' time limit.
-			result := runTrial(ops, login)
+			result := t.run(ops, login)
 			guard.Locked(&t.mu, func() { w.result = result })
 		})
 	}
 }
 
-// runTrial returns the zero Trial unless the login has failed here. It may work again, and then the others' success says nothing.
-func runTrial(ops Process, login Login) Trial {
+// run returns the zero Trial unless the login has failed here. It may work again, and then the others' success says nothing.
+func (t *LoginTrials) run(ops Process, login Login) Trial {
+	target, isKnown := t.Target(login)
+	if !isKnown {
+		return Trial{}
+	}
+	own := t.logIn(target)
+	if own[0] != loginFails {
+		return Trial{}
+	}
+	trial := Trial{Login: login, Error: own[1], Fault: LoginFault(own[2])}
+	if trial.Fault == FaultOfPassword {
+		return trial
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), ask.Limit)
 	defer cancel()
-	// After an error there are no answers, and so there is no result.
+	// After an error there are no answers, and so there are no witnesses.
 	answers, _ := ask.Members(ctx, ops, 2*trialLimit, LoginVerb, login.Shard, login.Host, login.Database, login.User)
-	trial := Trial{Login: login}
-	failsHere := false
 	for _, a := range answers {
 		outcome := slices.Concat(a.Rows...)
 		switch {
 		case a.IsSelf:
-			failsHere = slices.Contains(outcome, loginFails)
-			if len(outcome) > 2 {
-				trial.Error = outcome[1]
-				trial.Fault = LoginFault(outcome[2])
+			if slices.Contains(outcome, loginWorks) {
+				return Trial{}
 			}
 		case slices.Contains(outcome, loginWorks):
 			trial.WorksAt = append(trial.WorksAt, a.Member)
@@ -121,33 +130,58 @@ func runTrial(ops Process, login Login) Trial {
 			trial.FailsAt = append(trial.FailsAt, a.Member)
 		}
 	}
-	if !failsHere {
-		return Trial{}
-	}
 	return trial
 }
 
 // Try answers LoginVerb. It blocks for trialLimit at most.
-func (t *LoginTrials) Try(ctx context.Context, login Login) (outcome []string) {
-	defer t.trying.Add(-1)
-	isBusy := t.trying.Add(1) > maxTrials
+func (t *LoginTrials) Try(login Login) (outcome []string) {
 	target, isKnown := t.Target(login)
-	if isBusy || !isKnown {
+	if !isKnown {
 		return []string{loginUnknown}
 	}
-	target.Timeout = trialLimit
+	// A pool's password may come from a client that only another member has seen.
+	if login.Database != "" && target.Refusals.MayHangUpOnPAM(target.Source, target.User, target.Database) {
+		return []string{loginUnknown}
+	}
+	return t.logIn(target)
+}
+
+// logIn blocks for trialLimit at most. The login itself goes on for longer, because PAM delays a refusal, and a password whose refusal
+// nobody has heard would be sent again.
+func (t *LoginTrials) logIn(target backend.Target) (outcome []string) {
+	defer t.trying.Add(-1)
+	if t.trying.Add(1) > maxTrials {
+		return []string{loginUnknown}
+	}
+	target.Timeout = firstTrialPause
 	target.Params = map[string]string{"application_name": "fencepost login trial"}
 	began := time.Now()
-	conn, err := backend.OpenSide(ctx, t.Dialer, target)
+	ended := make(chan error, 1)
+	guard.Go(guard.LogOnly, func() { // It ends with the timeout.
+		ctx, cancel := context.WithTimeout(context.Background(), target.Timeout)
+		defer cancel()
+		conn, err := backend.OpenSide(ctx, t.Dialer, target)
+		ended <- err
+		if err == nil {
+			conn.Close()
+		}
+	})
+	var err error
+	select {
+	case err = <-ended:
+	case <-time.After(trialLimit):
+		err = errTrialIsLate
+	}
 	if err != nil {
 		return outcomeOf(err)
 	}
-	defer conn.Close()
 	if time.Since(began) > trialLimit/2 {
 		return []string{loginUnknown}
 	}
 	return []string{loginWorks}
 }
+
+var errTrialIsLate = fmt.Errorf("no answer in time: %w", context.DeadlineExceeded)
 
 // outcomeOf does not count the refusal of a server that is full, which admits members by chance.
 func outcomeOf(err error) []string {

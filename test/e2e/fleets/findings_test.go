@@ -8,6 +8,8 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -117,6 +119,25 @@ func TestOthersTryTheLoginOfAPool(t *testing.T) {
 	l := StartFleet(t, fleet.Config{Change: onSecond(t, "[databases.transaction]\nuser = 'misspelt'\npassword = 'private'")})
 	begin(t, l.Members[1], "SELECT 1")
 	othersLeadWith(t, l, "On m2: Logins to", "its database or user name", `databases.transaction.user is "misspelt" on m2, but not set on m1 and m3`, "!private")
+}
+
+func TestOthersDoNotTryARefusedPassword(t *testing.T) {
+	t.Parallel()
+	l := StartFleet(t, fleet.Config{Change: func(_ int, s product.Settings) {
+		Must(t, s.Add("[databases.transaction]\nuser = 'shop'\npassword = 'old'"))
+	}})
+	server := l.Servers[0]
+	hba := filepath.Join(server.DataDir, "pg_hba.conf")
+	Must(t, os.WriteFile(hba, []byte("host all shop all scram-sha-256\n"+File(t, hba)), 0o600))
+	Must(t, server.Exec(t.Context(), "CREATE ROLE shop LOGIN PASSWORD 'new'", "SELECT pg_reload_conf()"))
+	failures := func() int { return strings.Count(server.Log(), `authentication failed for user "shop"`) }
+
+	begin(t, l.Members[1], "SELECT 1")
+	Await(t, "the trial", func() bool {
+		page, _ := l.Members[0].Get(t.Context(), "/")
+		return failures() > 1 || strings.Contains(page, "could lock the account")
+	})
+	Same(t, "wrong passwords", failures(), 1)
 }
 
 func TestOthersTryAHostThatComesFromASource(t *testing.T) {
