@@ -67,7 +67,7 @@ var daemonMonitor = []string{`monitor_user = "daemon"`}
 
 const spareTenant = "[databases.tenant]\nshard = \"main\"\nuser = \"daemon\"\nmin_pool_size = 4\n"
 
-func TestPAMCountsNoConnectionProbe(t *testing.T) {
+func pamCountsNoConnectionProbe(t *testing.T) {
 	l := newFaillock(t, Front{Shard: daemonMonitor}, "old")
 	l.Pooler = StartPooler(t, l.Settings)
 	l.Elects(l.Node, "healthy")
@@ -80,7 +80,8 @@ func TestPAMCountsNoConnectionProbe(t *testing.T) {
 	Same(t, "failures", l.tally(), 0)
 }
 
-func TestPAMCountsOneSpareConnection(t *testing.T) {
+func pamCountsOneSpareConnection(t *testing.T) {
+	t.Parallel()
 	for name, password := range map[string]string{"wrong password": "old", "only a hash": "md5" + strings.Repeat("0", 32)} {
 		t.Run(name, func(t *testing.T) {
 			sections := fmt.Sprintf("%spassword = %q\n", spareTenant, password)
@@ -95,7 +96,7 @@ func TestPAMCountsOneSpareConnection(t *testing.T) {
 	}
 }
 
-func TestPAMCountsOnlyTheTriesOfAMonitor(t *testing.T) {
+func pamCountsOnlyTheTriesOfAMonitor(t *testing.T) {
 	l := newFaillock(t, Front{Shard: daemonMonitor}, "new")
 	l.Pooler = StartPooler(t, l.Settings)
 	l.tallyStopsAt(2)
@@ -108,7 +109,7 @@ func TestPAMCountsOnlyTheTriesOfAMonitor(t *testing.T) {
 	l.Elects(l.Node, "healthy")
 }
 
-func TestPAMLeavesTheMonitorAnotherDatabase(t *testing.T) {
+func pamLeavesTheMonitorAnotherDatabase(t *testing.T) {
 	l := newFaillock(t, Front{Shard: daemonMonitor, Sections: spareTenant}, "new")
 	l.rules("host tenant daemon all scram-sha-256\nhost all daemon all pam")
 	l.Pooler = StartPooler(t, l.Settings)

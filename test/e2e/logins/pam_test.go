@@ -11,9 +11,18 @@ import (
 	. "fencepost/test/e2e"
 )
 
+func TestPAMLogins(t *testing.T) {
+	t.Parallel()
+	t.Run("clients", pamChecksClients)
+	t.Run("connection probes", pamCountsNoConnectionProbe)
+	t.Run("spare connections", pamCountsOneSpareConnection)
+	t.Run("monitor", pamCountsOnlyTheTriesOfAMonitor)
+	t.Run("monitor in another database", pamLeavesTheMonitorAnotherDatabase)
+}
+
 // PAM checks password, account and address, and the password that it took logs in to the server (make test-pam). pam_wrapper points the
 // system's library to the test's services.
-func TestPAMLogins(t *testing.T) {
+func pamChecksClients(t *testing.T) {
 	t.Parallel()
 	dir, passwords := t.TempDir(), filepath.Join(t.TempDir(), "passwords")
 	for _, service := range []string{"pgbouncer", "own", "other"} {
