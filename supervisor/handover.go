@@ -272,16 +272,23 @@ func (b *sockets) copyAll() error {
 		all = append(all, b.http.Listener())
 	}
 	for _, ln := range all {
-		raw, err := ln.(syscall.Conn).SyscallConn()
-		if err != nil {
+		if err := b.copies.add(ln); err != nil {
 			return err
 		}
-		var copied int
-		failed := raw.Control(func(fd uintptr) { copied, err = unix.FcntlInt(fd, unix.F_DUPFD_CLOEXEC, 0) })
-		if err = errors.Join(failed, err); err != nil {
-			return fmt.Errorf("copy a listening socket: %w", err)
-		}
-		b.copies.fds = append(b.copies.fds, copied)
 	}
+	return nil
+}
+
+func (c *copies) add(ln net.Listener) error {
+	raw, err := ln.(syscall.Conn).SyscallConn()
+	if err != nil {
+		return err
+	}
+	var copied int
+	failed := raw.Control(func(fd uintptr) { copied, err = unix.FcntlInt(fd, unix.F_DUPFD_CLOEXEC, 0) })
+	if err = errors.Join(failed, err); err != nil {
+		return fmt.Errorf("copy a listening socket: %w", err)
+	}
+	c.use(func(fds []int) { c.fds = append(fds, copied) })
 	return nil
 }

@@ -1,28 +1,29 @@
 package supervisor
 
 import (
-	"cmp"
-	"maps"
-	"net"
+	"context"
 	"slices"
 	"time"
 
 	"fencepost/actors/admin"
+	"fencepost/actors/admin/ask"
 	"fencepost/actors/frontend"
 	"fencepost/cluster"
 	"fencepost/internal/guard"
 	"fencepost/internal/mono"
 )
 
-// A process parts from its clients in three steps: grace, linger and drain (docs/dev/decisions/0097-leaving.md). A further order to end
-// cuts the present step short.
+// A process parts from its clients in three steps: grace, linger and drain (docs/dev/decisions/0097-leaving.md). While they have nowhere
+// to go, it serves them all instead, until it can exit quickly. A further order to end cuts the present step short.
 
 const (
 	// leavingPeriod is how often a step checks whether it is over, and progressPeriod how often it logs that it is not.
 	leavingPeriod  = 20 * time.Millisecond
 	progressPeriod = 10 * time.Second
-	// maxReportedApplications bounds the log of a shutdown, because clients choose their names.
-	maxReportedApplications = 50
+	// wayPeriod is how often the process checks whether its clients have somewhere to go.
+	wayPeriod = 250 * time.Millisecond
+	// maxLastDrain is the longest drain of a process whose clients have nowhere to go. Nobody takes their logins meanwhile.
+	maxLastDrain = 2 * time.Second
 )
 
 var shutdownNames = map[admin.Shutdown]string{admin.Immediate: "immediate", admin.WaitForServers: "drain", admin.WaitForClients: "wait_for_clients"}
@@ -37,6 +38,18 @@ func (s *Fencepost) run() {
 	}
 }
 
+// parting is a shutdown that is under way. It belongs to the goroutine of run.
+type parting struct {
+	s *Fencepost
+	// how is the latest order.
+	how admin.Shutdown
+	// allowed is the largest sum that the limits of the steps have had since the first order.
+	allowed time.Duration
+	// hasAnotherWay says that a successor or another member took logins at the last check.
+	hasAnotherWay bool
+	portIsClosed  bool
+}
+
 func (s *Fencepost) partFromClients(how admin.Shutdown) {
 	s.drainBegan.Store(new(time.Now()))
 	s.draining.Store(true)
@@ -44,72 +57,158 @@ func (s *Fencepost) partFromClients(how admin.Shutdown) {
 	if fleet := s.Fleet(); fleet != nil {
 		s.system.Root.Send(fleet, &cluster.SetDraining{Draining: true})
 	}
-	if how != admin.Immediate {
-		how = s.grace(how)
+	p := &parting{s: s, how: how}
+	for p.how != admin.Immediate {
+		p.sendClientsAway()
+		if !p.mustServeAlone() {
+			break
+		}
+		p.serveAlone()
+		if p.mustServeAlone() {
+			p.drainLast()
+			break
+		}
 	}
-	sharesPort := s.sockets.shared.Load()
-	if how != admin.Immediate && sharesPort {
-		makeWay(s)
-		s.log.Info().Msg("this process has left the shared port")
-	}
-	s.closed.Store(true)
-	if how != admin.Immediate {
-		how = s.linger(how)
-	}
-	if how != admin.Immediate {
-		how = s.drain(how)
-	}
-	if how != admin.Immediate && !sharesPort && s.clientsHaveAnotherWay() {
+	if p.how != admin.Immediate && p.hasAnotherWay {
 		// The last clients reconnect just now. libpq tries the next member after a refusal, but not after a connection that breaks.
-		makeWay(s)
+		p.closePort()
 	}
 }
 
-// grace goes on as before for drain_grace, or until another order to end comes, and returns the last order: whoever sends
-// clients here has to see first that they should go elsewhere.
-func (s *Fencepost) grace(how admin.Shutdown) admin.Shutdown {
-	d := s.config.Load().Fencepost.DrainGrace
-	if d <= 0 {
-		return how
-	}
-	s.log.Info().Dur("drain_grace", d).Msg("draining: new clients are accepted until drain_grace is over")
-	over := time.NewTimer(d)
-	defer over.Stop()
-	select {
-	case <-over.C:
-	case how = <-s.ending:
-	}
-	return how
+// mustServeAlone needs a drain_timeout, because a process that takes logins might otherwise never end.
+func (p *parting) mustServeAlone() bool {
+	return !p.hasAnotherWay && p.how == admin.WaitForServers && p.timeout() > 0
 }
 
-// linger serves the connected clients, so that their pools can replace the connections without an error. It returns the last order.
-func (s *Fencepost) linger(how admin.Shutdown) admin.Shutdown {
+// sendClientsAway returns early if they turn out to have nowhere to go.
+func (p *parting) sendClientsAway() {
+	p.checkWay()
+	p.grace()
+	for _, step := range []func(){p.lookForSuccessor, p.refuseLogins, p.linger, p.drain} {
+		if p.how == admin.Immediate {
+			return
+		}
+		step()
+		if p.mustServeAlone() {
+			return
+		}
+	}
+}
+
+// grace serves as before for drain_grace, because whoever sends clients here has to see first that they should go elsewhere.
+func (p *parting) grace() {
+	s := p.s
+	limit := s.Config().Fencepost.DrainGrace
+	if limit <= 0 {
+		return
+	}
+	s.log.Info().Dur("drain_grace", limit).Msg("draining: new clients are accepted until drain_grace is over")
+	began := time.Now()
+	p.await(func() bool {
+		// Outside a fleet, the load balancer may have other processes of which this one knows nothing.
+		staysReady := s.Fleet() != nil && p.mustServeAlone()
+		wasReady := s.servesAlone.Swap(staysReady)
+		if wasReady && !staysReady {
+			began = time.Now()
+		}
+		return time.Since(began) >= limit || p.hasAtMost(p.lastDrain())
+	})
+}
+
+// linger serves the connected clients, so that their pools can replace the connections without an error.
+func (p *parting) linger() {
+	s := p.s
 	limit := s.lingerLimit()
-	if limit == 0 || serving(s) == 0 {
-		return how
+	if limit == 0 || serving(s) == 0 || !p.hasAnotherWay {
+		return
 	}
-	if !s.clientsHaveAnotherWay() {
-		s.log.Info().Msg("drain_linger is skipped: no successor or other member is ready")
-		return how
-	}
-	if s.sockets.haveSuccessor() {
+	if p.hasSuccessorOnPort() {
 		s.sockets.leaveHTTP()
 	}
 	s.log.Info().Dur("drain_linger", limit).Int64("clients", serving(s)).Msg("lingering: connected clients are served until their pools replace them")
 	began := time.Now()
-	pings := frontend.NewPingRefusals(mono.Of(began), limit, serving(s))
-	pings.SetOthersRefuse(began, s.Fleet() != nil) // Members that were stopped at the same moment have not said so yet.
-	s.tree.toSessions(&frontend.Linger{Pings: pings})
-	recheck := time.Tick(time.Second)
-	return s.awaitClients(how, func() bool {
-		select {
-		case now := <-recheck:
-			pings.SetOthersRefuse(now, s.anotherMemberDrains())
-			return !s.clientsHaveAnotherWay()
-		default:
-			return time.Since(began) >= s.lingerLimit() // A reload may have shortened it.
-		}
+	s.tree.toSessions(&frontend.Linger{Pings: frontend.NewPingRefusals(mono.Of(began), limit, serving(s))})
+	p.await(func() bool {
+		isOver := time.Since(began) >= s.lingerLimit() || p.hasAtMost(p.lastDrain()) // A reload may have shortened it.
+		return isOver || serving(s) == 0 || !p.hasAnotherWay
 	})
+}
+
+// drain waits for the remaining clients until drain_timeout is over.
+func (p *parting) drain() {
+	limit := p.timeout()
+	if p.how == admin.WaitForServers {
+		// Without a limit, a leader that holds its advisory lock for life would keep the process for ever.
+		p.s.tree.toSessions(&frontend.Drain{KeepsHolders: limit > 0})
+	}
+	began := time.Now()
+	isOver := func() bool { return limit > 0 && time.Since(began) >= limit || p.hasAtMost(0) }
+	p.await(func() bool { return isOver() || serving(p.s) == 0 || p.mustServeAlone() })
+	if isOver() {
+		p.warnOfTimeout()
+	}
+}
+
+// serveAlone is ready and serves everybody, until the work that is under way is done or the clients have somewhere to go.
+func (p *parting) serveAlone() {
+	s := p.s
+	s.tree.toSessions(&frontend.Linger{})
+	s.tree.toSessions(&frontend.MarkWork{})
+	if !s.hasClientsAtWork() {
+		return
+	}
+	p.takeLogins()
+	s.log.Info().Dur("drain_timeout", p.timeout()).
+		Msg("no other process is ready: all clients are served until open transactions, advisory locks and held cursors have ended")
+	began := time.Now()
+	isOver := func() bool { return time.Since(began) >= p.timeout()-p.lastDrain() || p.hasAtMost(p.lastDrain()) }
+	p.await(func() bool { return isOver() || !p.mustServeAlone() || !s.hasClientsAtWork() })
+	if isOver() {
+		p.warnOfTimeout()
+	}
+}
+
+// drainLast follows serveAlone, and gives a short time to the work that has begun since.
+func (p *parting) drainLast() {
+	p.refuseLogins()
+	p.s.tree.toSessions(&frontend.Drain{KeepsHolders: true, EndsMarkedWork: true})
+	began := time.Now()
+	p.await(func() bool { return serving(p.s) == 0 || time.Since(began) >= p.lastDrain() })
+}
+
+func (p *parting) warnOfTimeout() {
+	if clients := serving(p.s); clients > 0 {
+		p.s.log.Warn().Int64("clients", clients).Msg("drain_timeout is over: the remaining sessions are ended")
+	}
+}
+
+// await waits until the step is over, or another order to end comes.
+func (p *parting) await(isOver func() bool) {
+	progress := time.Tick(progressPeriod)
+	recheck := time.Tick(wayPeriod)
+	for !isOver() {
+		select {
+		case <-time.After(leavingPeriod):
+		case <-recheck:
+			p.checkWay()
+		case <-progress:
+			p.s.log.Info().Int64("clients", serving(p.s)).Msg("waiting for clients to leave")
+		case p.how = <-p.s.ending:
+			return
+		}
+	}
+}
+
+func (p *parting) timeout() time.Duration { return p.s.Config().Fencepost.DrainTimeout }
+
+func (p *parting) lastDrain() time.Duration { return min(maxLastDrain, p.timeout()/2) }
+
+// hasAtMost reports whether no more than that is left of the whole shutdown. Steps begin anew when another member returns, but systemd
+// and Kubernetes wait only for the sum of their limits.
+func (p *parting) hasAtMost(rest time.Duration) bool {
+	began, beforeDrain := p.s.DrainBegan()
+	p.allowed = max(p.allowed, beforeDrain+p.timeout())
+	return p.timeout() > 0 && p.allowed-time.Since(began) <= rest
 }
 
 func (s *Fencepost) lingerLimit() time.Duration {
@@ -120,50 +219,6 @@ func (s *Fencepost) lingerLimit() time.Duration {
 	return limit
 }
 
-// clientsHaveAnotherWay reports whether a successor on this port, or another member that is ready, takes logins.
-func (s *Fencepost) clientsHaveAnotherWay() bool {
-	if s.sockets.replaced.Load() {
-		return true
-	}
-	if s.Fleet() == nil {
-		return s.sockets.haveSuccessor()
-	}
-	isReady := func(m cluster.MemberRow) bool { return !m.Self && m.State == cluster.Alive && !m.Draining }
-	return slices.ContainsFunc(s.describeFleet().Members, isReady)
-}
-
-func (s *Fencepost) anotherMemberDrains() bool {
-	drains := func(m cluster.MemberRow) bool { return !m.Self && m.State == cluster.Alive && m.Draining }
-	return s.Fleet() != nil && slices.ContainsFunc(s.describeFleet().Members, drains)
-}
-
-// haveSuccessor reports whether another process listens on the port that this one has left under so_reuseport.
-func (b *sockets) haveSuccessor() bool {
-	hasLeftPort := b.shared.Load() && !b.foreign.Load() && len(b.tcp) > 0
-	if !hasLeftPort {
-		return false
-	}
-	c, err := net.DialTimeout("tcp", b.tcp[0].Addr().String(), stopLimit)
-	return err == nil && c.Close() == nil
-}
-
-// drain waits for the remaining clients until drain_timeout is over, and returns the last order.
-func (s *Fencepost) drain(how admin.Shutdown) admin.Shutdown {
-	settings := &s.Config().Fencepost
-	isLimited := settings.DrainTimeout > 0
-	if how == admin.WaitForServers {
-		// Without a limit, a leader that holds its advisory lock for life would keep the process for ever.
-		s.tree.toSessions(&frontend.Drain{KeepSessions: settings.LikePgBouncer, KeepLockHolders: isLimited})
-	}
-	began := time.Now()
-	isOver := func() bool { return isLimited && time.Since(began) >= settings.DrainTimeout }
-	how = s.awaitClients(how, isOver)
-	if serving(s) > 0 && isOver() {
-		s.log.Warn().Int64("clients", serving(s)).Msg("drain_timeout is over: the remaining sessions are ended")
-	}
-	return how
-}
-
 // DrainBegan implements survey.Process.
 func (s *Fencepost) DrainBegan() (at time.Time, linger time.Duration) {
 	if began := s.drainBegan.Load(); began != nil {
@@ -172,47 +227,16 @@ func (s *Fencepost) DrainBegan() (at time.Time, linger time.Duration) {
 	return time.Time{}, 0
 }
 
-// awaitClients waits until every client but those of the console is gone, the step is over, or another order to end comes. It returns
-// the last order. Cancel requests are served meanwhile, and so are admins on the Unix socket.
-func (s *Fencepost) awaitClients(how admin.Shutdown, isOver func() bool) admin.Shutdown {
-	progress := time.Tick(progressPeriod)
-	for serving(s) > 0 && !isOver() {
-		select {
-		case <-time.After(leavingPeriod):
-		case <-progress:
-			s.log.Info().Int64("clients", serving(s)).Msg("waiting for clients to leave")
-		case order := <-s.ending:
-			return order
-		}
-	}
-	return how
+// ServesAlone implements survey.Process.
+func (s *Fencepost) ServesAlone() bool { return s.servesAlone.Load() }
+
+// hasClientsAtWork is also true if an event loop does not answer.
+func (s *Fencepost) hasClientsAtWork() bool {
+	ctx, cancel := context.WithTimeout(context.Background(), stopLimit)
+	defer cancel()
+	answers, err := ask.Each(ctx, s.system, s.tree.sessions, func(reply chan<- bool) any { return &frontend.DescribeWork{Reply: reply} })
+	return err != nil || slices.Contains(answers, true)
 }
 
 // serving is how many clients there are besides the console's.
 func serving(s *Fencepost) int64 { return s.clients.Load() - s.tree.frontendDeps.Consoles.Load() }
-
-// reportDrained logs whose sessions had to be ended, the most affected application first. Their pools are the ones to configure.
-func (s *Fencepost) reportDrained() {
-	replies := make(chan map[frontend.Application]int, len(s.tree.sessions))
-	s.tree.toSessions(&frontend.DescribeDrained{Reply: replies})
-	counts := map[frontend.Application]int{}
-	total := 0
-	for range s.tree.sessions {
-		select {
-		case ofLoop := <-replies:
-			for application, count := range ofLoop {
-				counts[application] += count
-				total += count
-			}
-		case <-time.After(stopLimit):
-			return
-		}
-	}
-	applications := slices.SortedFunc(maps.Keys(counts), func(a, b frontend.Application) int {
-		return cmp.Or(cmp.Compare(counts[b], counts[a]), cmp.Compare(a.Name, b.Name))
-	})
-	for _, a := range applications[:min(len(applications), maxReportedApplications)] {
-		s.log.Info().Str("application_name", a.Name).Str("user", a.User).Str("database", a.Database).Int("sessions", counts[a]).Int("total", total).
-			Msg("sessions ended by the shutdown")
-	}
-}

@@ -55,6 +55,8 @@ func (l *listener) Receive(ctx actor.Context) {
 	case yield:
 		l.yield()
 		m.greeting <- len(l.greeting) - l.cancelling
+	case reopen:
+		l.reopen()
 	case *actor.Stopping:
 		l.stop()
 		for g := range l.greeting {
@@ -141,6 +143,23 @@ func (l *listener) yield() {
 		}
 		l.unix = nil
 	}
+}
+
+func (l *listener) reopen() {
+	for _, addr := range l.s.sockets.addrs {
+		if err := l.listenAgain(addr); err != nil {
+			l.s.log.Warn().Err(err).Msg("cannot listen on an address")
+		}
+	}
+}
+
+func (l *listener) listenAgain(addr *net.TCPAddr) error {
+	settings := &l.s.Config().Fencepost
+	ln, err := openTCP(addr, settings, &Inherited{})
+	if err != nil {
+		return err
+	}
+	return errors.Join(l.s.sockets.copies.add(ln), l.accept(ln, settings.ListenBacklog, &l.tcp))
 }
 
 func (l *listener) stop() {

@@ -10,5 +10,8 @@ type (
 	endShard struct{ name string }
 )
 
-// yield tells the listener to leave shared sockets to a successor. It answers with the number of connections that it still greets.
+// yield tells the listener to leave the port. It answers with the number of connections that it still greets.
 type yield struct{ greeting chan<- int }
+
+// reopen tells the listener to listen again on the TCP addresses that it has left. Nothing answers.
+type reopen struct{}

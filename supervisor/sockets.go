@@ -26,7 +26,8 @@ var ErrFleetBind = errors.New("fleet.bind")
 // server and no other member has heard of. What connects meanwhile waits in the kernel's queue.
 type sockets struct {
 	tcp      []net.Listener
-	named    []string // the entries of listen_addr that have a socket in tcp
+	addrs    []*net.TCPAddr // those of tcp as openTCP takes them; none under socket activation
+	named    []string       // the entries of listen_addr that have a socket in tcp
 	unix     []net.Listener
 	path     string      // of the Unix socket's file; "": it has none
 	inode    os.FileInfo // of that file: a successor may have put its own there by the end

@@ -38,6 +38,7 @@ func (b *sockets) listenTCP(f *config.Fencepost, from *Inherited, log zerolog.Lo
 				continue
 			}
 			b.tcp = append(b.tcp, ln)
+			b.addrs = append(b.addrs, addr)
 		}
 		if len(b.tcp) > before {
 			b.named = append(b.named, entry)

@@ -147,6 +147,7 @@ func (p *process) Fleet() *actor.PID            { return p.fleet }
 func (p *process) Channels() *actor.PID         { return p.channels }
 func (p *process) Clients() int64               { return 6 }
 func (p *process) ServerConnections(string) int { return 4 }
+func (p *process) ServesAlone() bool            { return false }
 func (p *process) Draining() bool               { return p.draining.Load() }
 func (*process) Readiness() readiness.Verdict   { return readiness.Verdict{} }
 func (p *process) Actors() int                  { return 11 }

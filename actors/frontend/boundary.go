@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"time"
 
+	"fencepost/actors/frontend/ending"
 	"fencepost/actors/frontend/phase"
 	"fencepost/actors/frontend/shared"
 	"fencepost/internal/pgerr"
@@ -35,11 +36,10 @@ func (f *Frontend) drain(e *pgerr.Error, atOnce bool) {
 
 // endIfDue is called at the end of each turn of such a session.
 func (f *Frontend) endIfDue() {
-	switch {
-	case !f.atTransactionBoundary():
-	case f.mayStayForLocks() && f.mustCheckPins():
+	switch verdict := f.verdict(f.reasonToEnd()); {
+	case verdict == ending.Stay:
+	case verdict == ending.CheckPins:
 		f.checkPins()
-	case f.staysForLocks():
 	case f.isIdle() && f.Now().Sub(max(f.requested, f.connected)) < quietTime:
 		f.sessions.awaitQuiet()
 	default:
@@ -49,7 +49,7 @@ func (f *Frontend) endIfDue() {
 
 // beginsLateRequest reports whether the bytes p of such a session begin a request that must not run any more.
 func (f *Frontend) beginsLateRequest(p []byte) bool {
-	return f.isIdle() && !f.staysForLocks() && p[0] != wire.MsgTerminate
+	return f.isIdle() && f.verdict(f.reasonToEnd()) == ending.End && p[0] != wire.MsgTerminate
 }
 
 func (f *Frontend) answerLateRequest(p []byte) {
@@ -77,37 +77,6 @@ func (s *Sessions) awaitQuiet() {
 	if !s.quiet.Armed() {
 		s.Loop.SetTimer(&s.quiet, quietTime)
 	}
-}
-
-// isIdle reports whether the client is between two transactions, and waits for no answer.
-func (f *Frontend) isIdle() bool {
-	switch f.phase {
-	case phase.Idle:
-		return f.opening == nil && f.scanner.AtBoundary()
-	case phase.Active:
-		return f.isIdleOnConnection() && !f.loss.resolves()
-	}
-	return false
-}
-
-// atTransactionBoundary reports whether a session that is to end may end now.
-func (f *Frontend) atTransactionBoundary() bool {
-	if f.loss.resolves() {
-		return false
-	}
-	switch f.phase {
-	case phase.Active:
-		return f.isIdleOnConnection() || f.isStreamingWAL() // a stream has no end to wait for
-	case phase.Doomed:
-		return f.loss != nil // otherwise the error waits for the client's next message
-	}
-	hasNoServer := f.phase <= phase.Waiting
-	return hasNoServer && f.opening == nil
-}
-
-// isStreamingWAL reports whether a replication client with a server connection has begun to stream.
-func (f *Frontend) isStreamingWAL() bool {
-	return f.Replicates() && f.lease.Server.HasLostTrack()
 }
 
 // recheck follows a reload. A session whose database or pool is not there any more ends at its next transaction boundary, and any other

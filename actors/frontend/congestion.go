@@ -55,7 +55,7 @@ func (f *Frontend) waitsWithWholeTransaction() bool {
 
 func (f *Frontend) waitsWithPing() bool {
 	isWholeTransaction := f.opening == nil && f.isAtOrdinaryWork()
-	return isWholeTransaction && f.Reader.IsPing(f.Conn.Stashed(), f.preparedText)
+	return isWholeTransaction && f.Reader.Ping(f.Conn.Stashed(), f.preparedText) != sqltext.NoPing
 }
 
 // Transaction implements lane.Client.

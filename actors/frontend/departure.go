@@ -4,49 +4,89 @@ import (
 	"cmp"
 	"time"
 
-	"fencepost/actors/frontend/shared"
+	"fencepost/actors/frontend/ending"
+	"fencepost/actors/frontend/phase"
 	"fencepost/internal/pgerr"
-	"fencepost/internal/state"
+	"fencepost/internal/sqltext"
 )
 
 // This file has what sessions do while their process stops (docs/dev/decisions/0097-leaving.md). While it lingers, a session ends only in
 // answer to a ping, because a pool hides that failure from its application. When it drains, each session ends between two transactions.
+// A process whose clients have nowhere to go first waits for their work, and ends no session meanwhile.
 
 // departure is what the sessions of a loop know of the end of their process.
 type departure struct {
-	// pings is set from Linger on.
+	// pings is set by Linger.
 	pings *PingRefusals
 	// shutdown is Frontend.ending of each session that a Drain has reached after its login.
-	shutdown         *pgerr.Error
-	keepsLockHolders bool
+	shutdown *pgerr.Error
+	// drain is the latest order.
+	drain Drain
 	// ended counts those sessions when they are told.
 	ended map[Application]int
 }
 
-// minPooledAge spares a health check that connects, runs SELECT 1 and leaves. No pool would hide its failure.
-const minPooledAge = time.Second
+// longTransaction is the age from which a transaction is not expected to end in the last seconds of a process.
+const longTransaction = time.Second
 
 // interceptsPing takes the client's bytes p during a linger. It reports false if they are to be served as usual.
 func (f *Frontend) interceptsPing(p []byte, refusals *PingRefusals, refusal func() *pgerr.Error) bool {
-	mayBePooled := f.isIdle() && f.listening == nil && f.Now().Sub(f.connected) >= minPooledAge
-	if !mayBePooled || f.endsPipeline(p) || !f.Reader.IsPing(p, f.preparedText) {
+	verdict := f.verdict(ending.Ping)
+	if verdict == ending.Stay || f.endsPipeline(p) {
+		return false
+	}
+	ping := f.Reader.Ping(p, f.preparedText)
+	if ping == sqltext.NoPing {
 		return false
 	}
 	pool := clientPool{Application: f.application(), from: f.Conn.RemoteAddr().Addr()}
-	idle := f.Now().Sub(max(f.requested, f.connected))
 	switch {
-	case refusals.letsPass(pool, f.Now(), idle):
+	case refusals.letsPass(ping, pool, f.Now()):
 		return false
-	case f.mustCheckPins():
+	case verdict == ending.CheckPins:
 		f.Conn.Stash(p) // It comes here again after the check.
 		f.checkPins()
-	case f.possiblePins() != 0:
-		return false
 	default:
-		refusals.noteRefusal(pool, f.Now(), idle)
+		refusals.noteRefusal(pool, f.Now())
 		f.fail(refusal())
 	}
 	return true
+}
+
+func (s *Sessions) markWork() {
+	s.forEach(func(f *Frontend) {
+		if f.startup == nil {
+			f.hasMarkedWork = true
+			f.endTurn()
+		}
+	})
+}
+
+// reviewMarkedWork is called at the end of each turn. The work is done at the first moment at which a drain would end the session, so a
+// client that takes one lock after another does not keep the process.
+func (f *Frontend) reviewMarkedWork() {
+	switch verdict := f.verdict(ending.Drain); {
+	case verdict == ending.Stay, f.outlastsDrain():
+	case verdict == ending.CheckPins:
+		f.checkPins()
+	default:
+		f.hasMarkedWork = false
+	}
+}
+
+// isAtWork reports whether a drain would have to wait long for the session, or interrupt it.
+func (f *Frontend) isAtWork() bool {
+	isInTransaction := f.phase == phase.Active && !f.atTransactionBoundary()
+	return f.hasMarkedWork || isInTransaction && f.Now().Sub(f.txBegan) >= longTransaction
+}
+
+func (s *Sessions) anyIsAtWork() bool {
+	for f := s.first; f != nil; f = f.next {
+		if f.isAtWork() {
+			return true
+		}
+	}
+	return false
 }
 
 func (s *Sessions) drain(m *Drain) {
@@ -55,13 +95,13 @@ func (s *Sessions) drain(m *Drain) {
 			c.Fail(pgerr.Shutdown())
 		}
 	}
-	s.departure.keepsLockHolders = m.KeepLockHolders
+	s.departure.drain = *m
 	s.forEach(func(f *Frontend) {
 		switch {
 		case f.startup != nil:
 			f.drain(pgerr.ShutdownLogin(), m.AtOnce)
-		case m.KeepSessions && f.hasServerInSessionMode():
-		default: // An earlier reason to end stays, because it does not wait for advisory locks.
+		case f.outlastsDrain() && !m.AtOnce:
+		default: // An earlier reason to end stays, because it does not wait for locks and cursors.
 			f.drain(cmp.Or(f.ending, s.departure.shutdown), m.AtOnce)
 		}
 	})
@@ -70,33 +110,20 @@ func (s *Sessions) drain(m *Drain) {
 // isDrained reports whether the session has to end only because its process does.
 func (f *Frontend) isDrained() bool { return f.ending == f.sessions.departure.shutdown }
 
-// mayStayForLocks reports whether advisory locks would keep a session from its end. Their holder is at work, even outside a transaction.
-func (f *Frontend) mayStayForLocks() bool {
-	return f.isDrained() && f.sessions.departure.keepsLockHolders && f.isIdle()
+// outlastsDrain imitates PgBouncer, which waits until a client in session mode gives its server connection back.
+func (f *Frontend) outlastsDrain() bool {
+	return f.hasServerInSessionMode() && f.Deps.Settings.Load().LikePgBouncer
 }
 
-func (f *Frontend) staysForLocks() bool {
-	return f.mayStayForLocks() && f.possiblePins()&(state.Locks|state.Unknown) != 0
-}
-
-// possiblePins is the state that an idle client would lose with its server connection.
-func (f *Frontend) possiblePins() state.Pins {
-	if inspectionIsPutOff := f.lease != nil && f.session.Changes != nil; inspectionIsPutOff {
-		return state.Unknown
+// reasonToEnd is for a session whose ending is set.
+func (f *Frontend) reasonToEnd() ending.Reason {
+	order := f.sessions.departure.drain
+	hasHadItsTime := order.EndsMarkedWork && f.hasMarkedWork
+	if f.isDrained() && order.KeepsHolders && !hasHadItsTime {
+		return ending.Drain
 	}
-	if f.hasServerInSessionMode() {
-		return f.lease.checkedPins
-	}
-	return f.session.Pins
+	return ending.Order
 }
-
-// mustCheckPins is true for an idle client in session mode, whose state is not followed, until checkPins has run. A replication
-// connection does not take that query.
-func (f *Frontend) mustCheckPins() bool {
-	return f.hasServerInSessionMode() && !f.lease.pinsAreChecked && !f.Replicates()
-}
-
-func (f *Frontend) hasServerInSessionMode() bool { return f.Mode == shared.Session && f.lease != nil }
 
 func (f *Frontend) application() Application {
 	return Application{Name: f.applicationName(), User: f.User, Database: f.Database}

@@ -22,16 +22,20 @@ type (
 		// An answer that holds others too is right as well: the asker looks at ClientRow.Console.
 		ConsoleOnly bool
 	}
-	// Linger lets sessions end with 57P01 in answer to a ping, from now on.
+	// Linger lets sessions end with 57P01 in answer to a ping, from now on. One without Pings takes that back.
 	Linger struct{ Pings *PingRefusals }
+	// MarkWork marks the sessions for which a Drain would wait now. Each loses its mark when that work is done. Nothing answers.
+	MarkWork struct{}
+	// DescribeWork asks whether any session has that mark, or a long transaction. Reply has room for every loop's answer.
+	DescribeWork struct{ Reply chan<- bool }
 	// Drain ends every session with 57P01 at its next transaction boundary.
 	// AtOnce ends them wherever they are. Console sessions stay unless AtOnce.
 	Drain struct {
 		AtOnce bool
-		// KeepSessions spares the clients of session mode that hold a server connection.
-		KeepSessions bool
-		// KeepLockHolders spares a client for as long as it holds an advisory lock.
-		KeepLockHolders bool
+		// KeepsHolders spares a client for as long as it has an advisory lock or a held cursor.
+		KeepsHolders bool
+		// EndsMarkedWork makes an exception for the holders that have been waited for since MarkWork.
+		EndsMarkedWork bool
 	}
 	// DescribeDrained asks how many sessions a Drain has ended. Reply has room for every loop's answer.
 	DescribeDrained struct{ Reply chan<- map[Application]int }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"fencepost/internal/mono"
+	"fencepost/internal/sqltext"
 )
 
 const (
@@ -15,25 +16,22 @@ const (
 	retryTime = 3 * time.Second
 	// lastCall is the end of the linger, in which no ping passes. It would vouch for a connection that ends before the request comes.
 	lastCall = time.Second
-	// Members that refuse pings at the same time do so only in a window at the start of each period of the wall clock. psycopg_pool sleeps
-	// for 0.9 to 1.1 s after its second failed check, so its third falls between two windows. The period is no whole number of seconds,
-	// so that a check by a timer does not miss every window.
-	refusalWindow = 800 * time.Millisecond
-	refusalPeriod = 2100 * time.Millisecond
+	// maxSelectDelay outlasts the lifetime of two minutes that the manual gives to pools.
+	maxSelectDelay = 125 * time.Second
 )
 
 // PingRefusals spreads the refusals of pings over time, for all loops. A pool that meets a failed check tries its next connection, and
 // some pools sleep for longer and longer while those fail too. So a pool's next ping after a refusal passes. Several processes can look
 // like one pool, so there is also a gap between any two refusals.
 type PingRefusals struct {
-	gap        time.Duration
-	lastCallAt mono.Time
+	// Before selectsFrom, SELECT 1 is served. It may be an application's own, whose pool needs that time to leave by its lifetime.
+	selectsFrom mono.Time
+	lastCallAt  mono.Time
+	// earlyGap holds before selectsFrom, and lateGap from then on.
+	earlyGap, lateGap time.Duration
 
-	mu           sync.Mutex // guards the following fields
-	othersRefuse bool
-	// periodBegan is the start of a past period.
-	periodBegan mono.Time
-	next        mono.Time
+	mu   sync.Mutex // guards the following fields
+	next mono.Time
 	// retriesUntil has the pools whose last ping was refused.
 	retriesUntil map[clientPool]mono.Time
 }
@@ -44,43 +42,40 @@ type clientPool struct {
 	from netip.Addr
 }
 
-// NewPingRefusals paces them so that all clients can have left after a third of the linger.
+// NewPingRefusals paces them so that all clients can leave in a third of the time in which their kind of ping is refused.
 func NewPingRefusals(now mono.Time, linger time.Duration, clients int64) *PingRefusals {
-	gap := linger / 3 / time.Duration(max(clients, 1))
-	return &PingRefusals{gap: min(gap, maxRefusalGap), lastCallAt: now.Add(linger - lastCall), retriesUntil: map[clientPool]mono.Time{}}
-}
-
-// SetOthersRefuse says whether other members may be refusing pings too. A pool's next connection may lead to one of them.
-func (r *PingRefusals) SetOthersRefuse(now time.Time, othersRefuse bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.othersRefuse = othersRefuse
-	intoPeriod := time.Duration(now.UnixNano()) % refusalPeriod
-	r.periodBegan = mono.Of(now).Add(-intoPeriod - refusalPeriod) // A loop's clock may be a little behind now.
-}
-
-// keepsToWindows is false for a connection that cannot expect two more pings, judging by how long it was idle. It might not leave in time.
-func (r *PingRefusals) keepsToWindows(now mono.Time, idle time.Duration) bool {
-	return r.othersRefuse && now.Add(2*idle) < r.lastCallAt
+	gapWithin := func(period time.Duration) time.Duration {
+		return min(period/3/time.Duration(max(clients, 1)), maxRefusalGap)
+	}
+	selectDelay := min(linger/6*5, maxSelectDelay, linger-lastCall)
+	return &PingRefusals{
+		selectsFrom:  now.Add(selectDelay),
+		lastCallAt:   now.Add(linger - lastCall),
+		earlyGap:     gapWithin(linger),
+		lateGap:      gapWithin(linger - selectDelay),
+		retriesUntil: map[clientPool]mono.Time{},
+	}
 }
 
 // letsPass notes a ping, and reports whether it must be served.
-func (r *PingRefusals) letsPass(pool clientPool, now mono.Time, idle time.Duration) bool {
+func (r *PingRefusals) letsPass(ping sqltext.Ping, pool clientPool, now mono.Time) bool {
+	if ping == sqltext.SelectOne && now < r.selectsFrom {
+		return true
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	isRetry := now < r.retriesUntil[pool]
 	delete(r.retriesUntil, pool)
-	isBetweenWindows := r.keepsToWindows(now, idle) && now.Sub(r.periodBegan)%refusalPeriod >= refusalWindow
-	isTooSoon := isRetry || isBetweenWindows || now < r.next
+	isTooSoon := isRetry || now < r.next
 	return isTooSoon && now < r.lastCallAt
 }
 
-func (r *PingRefusals) noteRefusal(pool clientPool, now mono.Time, idle time.Duration) {
+func (r *PingRefusals) noteRefusal(pool clientPool, now mono.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	gap := r.gap
-	if r.keepsToWindows(now, idle) {
-		gap /= 3 // As many clients have to leave in about a third of the time.
+	gap := r.lateGap
+	if now < r.selectsFrom {
+		gap = r.earlyGap
 	}
 	r.next = now.Add(gap)
 	r.retriesUntil[pool] = now.Add(retryTime)

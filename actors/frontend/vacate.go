@@ -1,14 +1,13 @@
 package frontend
 
 import (
+	"fencepost/actors/frontend/ending"
 	"fencepost/actors/frontend/phase"
 	"fencepost/internal/pgerr"
-	"fencepost/internal/replay"
-	"fencepost/internal/state"
 	"fencepost/internal/wire"
 )
 
-// A pause stops the lanes' grants, which does not stop a client that keeps its server connection between transactions. This file decides
+// A pause stops the lanes' grants, which does not stop a client that keeps its server connection between transactions. This file has
 // what PAUSE and SWITCHOVER do with such a client. It is examined at each Vacate, and whenever it sends something, because a busy client
 // may never be idle when a Vacate arrives.
 
@@ -37,48 +36,14 @@ type Keeper struct {
 	IsMuted bool
 }
 
-// treatment is what a Vacate does with one session at one moment.
-type treatment uint8
-
-const (
-	awaitSession treatment = iota
-	moveSession
-	muteSession
-	endSession
-)
-
-func (f *Frontend) treatment(urgency Urgency) treatment {
-	// Unlike isIdle, this stays true while a notification is arriving. So only the client's own bytes could end its muting.
-	runsNothing := f.phase == phase.Active && f.lease.Server.Idle() && f.scanner.AtBoundary()
-	switch {
-	case urgency == ListKeepers:
-		return awaitSession
-	case f.canBeRestored():
-		return moveSession
-	case f.Route.Pool.Physical(), f.lease.Server.OnlyStreams():
-		return muteSession
-	case !runsNothing, f.loss.resolves():
-		return awaitSession
-	case urgency == EndSessions:
-		return endSession
-	case f.Replicates(), f.onlyListens():
-		return muteSession
+func (f *Frontend) verdictOfPause(urgency Urgency) ending.Verdict {
+	switch urgency {
+	case MuteReceivers:
+		return f.verdict(ending.Pause)
+	case EndSessions:
+		return f.verdict(ending.ForcedPause)
 	}
-	return awaitSession
-}
-
-// canBeRestored reports whether the session would lose only the values of currval() and lastval() with its connection now.
-func (f *Frontend) canBeRestored() bool {
-	if !f.canMoveNow() || f.loss != nil || f.lease.AwaitsBindOfLongUnnamed() {
-		return false
-	}
-	facts, _ := f.factsOfLoss()
-	return replay.Decide(facts).Action == replay.Move
-}
-
-// onlyListens reports whether an idle client in session mode has channels, and nothing else that would pin it.
-func (f *Frontend) onlyListens() bool {
-	return !f.mustCheckPins() && f.possiblePins() == state.Channels
+	return ending.Stay
 }
 
 func (f *Frontend) mustVacate(m *Vacate) bool {
@@ -93,19 +58,19 @@ func (s *Sessions) vacate(m *Vacate) (keepers []Keeper) {
 		if !f.mustVacate(m) {
 			return
 		}
-		treatment := f.treatment(m.Urgency)
+		verdict := f.verdictOfPause(m.Urgency)
 		switch {
-		case treatment == moveSession && !f.lease.sequence.HasFreshValue():
+		case verdict == ending.Move && !f.lease.sequence.HasFreshValue():
 			f.dropConnection()
-		case treatment == endSession:
+		case verdict == ending.End:
 			f.ending = pgerr.PlannedWork()
-		case m.Urgency == MuteReceivers && f.isIdle() && f.mustCheckPins():
+		case verdict == ending.CheckPins:
 			f.checkPins() // The next Vacate knows whether it only listens.
 		}
 		f.endTurn()
 		if f.lease != nil {
 			keepers = append(keepers, Keeper{Application: f.application(), Client: f.ID, Backend: f.lease.Backend.ID(),
-				Reason: f.whyItKeeps(), IsMuted: treatment == muteSession})
+				Reason: f.whyItKeeps(), IsMuted: verdict == ending.Mute})
 		}
 	})
 	return keepers
@@ -130,12 +95,12 @@ func (f *Frontend) vacatesBefore(p []byte, urgency Urgency) bool {
 	if f.lease.Server.OnlyStreams() {
 		isHarmless = !hasRequest(p, f.scanner)
 	}
-	switch treatment := f.treatment(urgency); {
-	case treatment == awaitSession, isHarmless:
+	switch verdict := f.verdictOfPause(urgency); {
+	case verdict == ending.Stay, verdict == ending.CheckPins, isHarmless:
 		return false
-	case treatment == moveSession && f.lease.sequence.NeedsFreshValue(p): // The pause still waits for this connection.
+	case verdict == ending.Move && f.lease.sequence.NeedsFreshValue(p): // The pause still waits for this connection.
 		return false
-	case treatment == moveSession:
+	case verdict == ending.Move:
 		f.Conn.Stash(p)
 		f.dropConnection()
 	case f.isIdle():

@@ -66,6 +66,8 @@ Signals:
                    drain_linger, then do as the setting sigterm says: drain (the
                    default) ends each session at its transaction boundary;
                    wait_for_clients waits for the clients to leave.
+                   With a drain_timeout and no other process to go to, all
+                   clients are served until the drain can be quick.
                    A second SIGTERM ends at once.
   SIGINT, SIGQUIT  SIGINT drains, a second one ends at once; SIGQUIT ends at once.
   SIGHUP           read the settings file again, and open a new logfile.

@@ -254,19 +254,23 @@ type Fencepost struct {
 	TraceWait time.Duration `key:"trace_wait" default:"100ms" min:"1ms" max:"1h" reload:"restart"`
 
 	// How Fencepost shuts down on SIGTERM. "drain" disconnects each client between transactions (57P01), after drain_linger.
-	// "wait_for_clients" waits until the clients disconnect. Both refuse new clients after drain_grace. A second SIGTERM stops
-	// the process at once.
+	// "wait_for_clients" waits until the clients disconnect. Both refuse new clients after drain_grace; drain_timeout has
+	// the exception. A second SIGTERM stops the process at once.
 	Sigterm SigtermAction `group:"Shutdown" key:"sigterm" default:"drain" reload:"yes"`
 	// How long Fencepost keeps accepting and serving clients after a shutdown request, while /readyz already returns 503. Set it
-	// to the time that your load balancer needs to notice. A second shutdown request cuts it short.
+	// to the time that your load balancer needs to notice. A second shutdown request cuts it short. A member with a
+	// drain_timeout stays ready while no other member is.
 	DrainGrace time.Duration `key:"drain_grace" default:"0s" min:"0s" max:"1h" reload:"yes"`
 	// How long Fencepost keeps serving its connected clients after drain_grace, while it refuses new ones (57P03). Meanwhile it
 	// ends a session only in answer to a pool's connection check, so that pools move to other members without a failed request.
 	// The wait ends early when all clients have left, or if there is neither a successor nor another member that is ready.
 	DrainLinger time.Duration `key:"drain_linger" default:"0s" min:"0s" max:"24h" reload:"yes"`
-	// How long a graceful shutdown waits for open transactions and for holders of advisory locks, after drain_linger. "0s" is no
-	// limit for transactions, and no wait for advisory locks. A transaction that never ends then delays the shutdown until a
-	// second signal.
+	// Close the TCP port after drain_grace, instead of refusing logins with 57P03. Every driver then tries its next address, also
+	// within one DNS name, and TCP health checks fail. Cancel requests that are sent to the closed port are lost.
+	DrainClosePort bool `key:"drain_close_port" default:"false" reload:"yes"`
+	// How long a graceful shutdown waits for open transactions, advisory locks and held cursors, after drain_linger. If no other
+	// process is ready, Fencepost serves all clients meanwhile, new ones too, except in the last two seconds. With "0s" it refuses
+	// new clients, waits for transactions until they end or a second signal comes, and does not wait for locks or cursors.
 	DrainTimeout time.Duration `key:"drain_timeout" default:"0s" min:"0s" max:"8760h" reload:"yes"`
 
 	// Lowest level that is logged: "debug", "info", "warn" or "error". "debug" writes three lines for every transaction.

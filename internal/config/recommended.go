@@ -12,13 +12,15 @@ quick_pool_size = 2
 tcp_keepidle = "30s"
 tcp_keepintvl = "10s"
 tcp_keepcnt = 3
-# At a shutdown, give open transactions and holders of advisory locks this long to finish.
+# At a shutdown, give open transactions, advisory locks and held cursors this long to finish.
 drain_timeout = "60s"
 `
 
 	// RecommendedMemberSettings belong in [fencepost] of a fleet's member. The linger outlasts HikariCP's keepalive of two minutes.
 	RecommendedMemberSettings = `# Before that, give applications' pools this long to move to the other members.
 drain_linger = "150s"
+# Close the port meanwhile, so that every driver tries another member. Cancel requests to that port are lost.
+drain_close_port = true
 `
 
 	// RecommendedShardSettings belong in each [shards.NAME].

@@ -29,7 +29,7 @@ var pgbouncerDefaults = map[string]string{
 }
 
 // ownSettings are those PgBouncer has not.
-var ownSettings = []string{"admin_http", "cancel_ack_timeout", "cancel_on_disconnect", "client_tls_crl_file", "client_tls_more_certs", "server_tls_crl_file", "server_channel_binding", "drain_grace", "drain_linger", "drain_timeout", "event_loop", "event_loops",
+var ownSettings = []string{"admin_http", "cancel_ack_timeout", "cancel_on_disconnect", "client_tls_crl_file", "client_tls_more_certs", "server_tls_crl_file", "server_channel_binding", "drain_close_port", "drain_grace", "drain_linger", "drain_timeout", "event_loop", "event_loops",
 	"admin_http_cert", "admin_http_password", "metrics_max_pools", "trace_endpoint", "trace_wait",
 	"failover_enabled", "failover_max_reconnect", "failover_max_request", "failover_replay_functions", "failover_replay_session_state", "failover_replay_transactions", "resolve_commits",
 	"quick_pool_size", "proxy_protocol_networks", "log_format", "log_level", "log_wait", "track_queries", "max_prepared_bytes", "prepare_unnamed", "defer_begin", "session_isolation", "catalog_interval", "max_catalog_bytes", "lastval_wait", "reads", "reads_wait", "sigterm", "max_server_connections", "server_check_idle", "like_pgbouncer", "trust_listed_only", "auth_file_old_passwords"}

@@ -17,7 +17,7 @@ var pure = []string{
 	"internal/conversation", "actors/backend/prepared", "actors/backend/cancellease",
 	"actors/lane/pool", "actors/lane/grant", "actors/lane/placement", "actors/lane/quick",
 	"actors/shard/known", "actors/shard/hold", "actors/shard/trail/confirmed", "actors/shard/election", "actors/shard/health", "actors/shard/trail", "actors/shard/lost",
-	"actors/barrier/catchup", "actors/barrier/visible", "actors/channels/registry", "actors/frontend/phase", "cluster/evidence", "cluster/readiness",
+	"actors/barrier/catchup", "actors/barrier/visible", "actors/channels/registry", "actors/frontend/phase", "actors/frontend/ending", "cluster/evidence", "cluster/readiness",
 	"cluster/roll", "cluster/standing", "cluster/quota", "cluster/drift", "actors/admin/diagnosis", "actors/admin/prose",
 }
 
@@ -50,7 +50,7 @@ var order = [][]string{
 	{"actors/lane/placement", "actors/lane/conflicts", "actors/lane/echo"},
 	{"actors/lane"},
 	{"actors/channels/registry"},
-	{"actors/catalogs", "actors/channels", "actors/frontend/phase", "actors/frontend/recovery"},
+	{"actors/catalogs", "actors/channels", "actors/frontend/phase", "actors/frontend/ending", "actors/frontend/recovery"},
 	{"actors/frontend/cancelkey"},
 	{"actors/frontend/shared"},
 	{"actors/frontend/client"},

@@ -45,7 +45,7 @@ func (all *findings) checkDrain(s *survey.Survey) {
 	}
 	f.Urgency = Degraded
 	f.step("Have %s finish its work and disconnect. If that work may be lost, run KILL_CLIENT %d; on this process's admin console, "+
-		"which only its Unix socket still serves. That rolls back what the client has not committed, and releases its locks.", who, c.ID)
+		"which its Unix socket serves until the end. That rolls back what the client has not committed, and releases its locks.", who, c.ID)
 	f.step("SHOW CLIENTS lists all that are left, and a second SIGTERM ends them. Stop no other member until this one is back.")
 }
 

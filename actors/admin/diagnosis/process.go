@@ -33,6 +33,10 @@ func (all *findings) checkProcess(s *survey.Survey) {
 	}
 	if s.IsDraining && !hasStandIn(s.Fleet) { // Otherwise it is routine, which noteMembers reports.
 		f := all.add(ClientsWait, AboutHolders, "", "This process is draining")
+		if s.ServesAlone {
+			f.Urgency = Planned
+			f.fact("No other process is ready, so it serves all clients until the work that is under way is done.")
+		}
 		f.isShutdown = true
 		f.isSeenByAll = true
 		f.step("Wait for it to end, which can take drain_linger and drain_timeout. On its Unix socket, SHOW CLIENTS lists who is still connected.")

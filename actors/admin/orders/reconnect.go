@@ -27,7 +27,6 @@ func (x *Command) ReconnectClients(db string, linger time.Duration) error {
 	var pings *frontend.PingRefusals
 	if linger > 0 {
 		pings = frontend.NewPingRefusals(now, linger, clients)
-		pings.SetOthersRefuse(time.Now(), x.ops.Fleet() != nil)
 	}
 	_, err = ask.Each(ctx, x.ops.System(), x.ops.Sessions(), func(r chan<- struct{}) any {
 		return &frontend.Reconnect{Database: db, Pings: pings, Deadline: now.Add(linger), Reply: r}

@@ -28,7 +28,7 @@ func (s *Survey) addDrain(ctx context.Context, ops Process) {
 		return
 	}
 	clients, _ := Clients(ctx, ops) // A silent loop shows in LoopsError.
-	clients = slices.DeleteFunc(clients, func(c frontend.ClientRow) bool { return c.Console })
+	clients = slices.DeleteFunc(clients, func(c frontend.ClientRow) bool { return c.Console || s.ServesAlone && !c.IsAtWork })
 	if len(clients) == 0 {
 		return
 	}

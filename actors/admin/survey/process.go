@@ -31,8 +31,10 @@ type Process interface {
 	Clients() int64
 	// ServerConnections is the number of server connections of a database.
 	ServerConnections(database string) int
-	// Draining reports whether the process was ordered to end. New clients are refused, or will be after drain_grace.
+	// Draining reports whether the process was ordered to end.
 	Draining() bool
+	// ServesAlone reports whether such a process is ready all the same, because its clients have nowhere else to go.
+	ServesAlone() bool
 	// DrainBegan is when the process was ordered to end, or zero. drain_timeout begins after linger at the latest.
 	DrainBegan() (at time.Time, linger time.Duration)
 	// Faults are those that the process has logged lately; a copy.

@@ -25,7 +25,9 @@ type Survey struct {
 	At                      time.Time
 	Console                 Console
 	IsDraining, IsSuspended bool
-	Pauses                  []Pause
+	// ServesAlone is set while a draining process serves all clients, because they have nowhere else to go.
+	ServesAlone bool
+	Pauses      []Pause
 	// LoopsError is set if an event loop has not answered. The pools are then incomplete, and the shards' queues unknown.
 	LoopsError string
 	// Delays are the last times that the process did not run, the oldest first.
@@ -97,6 +99,7 @@ func take(ctx context.Context, ops Process, wantsHolders bool) *Survey {
 		s.Shards = append(s.Shards, newShard(d, settings.Shards[d.Name], queues[d.Name]))
 	}
 	s.IsDraining = ops.Draining()
+	s.ServesAlone = s.IsDraining && ops.ServesAlone()
 	s.Pauses = ops.Pauses()
 	s.Trials = ops.LoginTrials().results()
 	s.Readiness = ops.Readiness()

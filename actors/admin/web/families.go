@@ -78,7 +78,7 @@ func processFamilies(ops admin.Operations) []metrics.Family {
 		{Name: "lost_primaries", Type: metrics.Gauge, Samples: single(float64(len(ops.Readiness().Detours))),
 			Help: "Shards whose primary this member has lost while another member uses it. Logins that need such a primary are refused."},
 		{Name: "draining", Type: metrics.Gauge, Samples: single(truth(ops.Draining())),
-			Help: "1 once a shutdown has begun. New clients are refused after drain_grace."},
+			Help: "1 once a shutdown has begun."},
 	}
 }
 

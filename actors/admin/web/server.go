@@ -246,10 +246,10 @@ func stuck(ops admin.Operations, now time.Time) string {
 	return strings.Join(reasons, "\n")
 }
 
-// readyz answers 200 while clients are taken and the process was not ordered to end, also while a shard has no primary:
+// readyz answers 200 while clients are taken and no shutdown sends them away, also while a shard has no primary:
 // standbys serve and writes wait. The exception is a primary that another member has: see package readiness.
 func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
-	if s.ops.Draining() {
+	if s.ops.Draining() && !s.ops.ServesAlone() {
 		plain(w, http.StatusServiceUnavailable, "draining\n")
 		return
 	}

@@ -31,17 +31,16 @@ func TestReconnectClients(t *testing.T) {
 	// Until the time is over, only a check of an old connection fails. Connections are spared in their first second.
 	console.Does(t, "RECONNECT_CLIENTS transaction 3600 FLEET")
 	newer, connected := client("transaction", "SELECT 2"), time.Now()
-	Await(t, "the newer connection is old enough, and has met a window of refusals", func() bool {
+	Await(t, "the newer connection is old enough", func() bool {
 		for _, c := range []*Raw{newer, locker, working, ofOtherDatabase} {
-			c.Asks(t, "SELECT 1", "1")
+			c.Does(t, "-- ping")
 		}
-		unchecked.Asks(t, "SELECT 2", "2")
-		return time.Since(connected) > 3200*time.Millisecond
+		unchecked.Asks(t, "SELECT 1", "1")
+		return time.Since(connected) > 1500*time.Millisecond
 	})
 	var refusal *pgconn.PgError
 	Await(t, "a check fails", func() bool {
-		_, err := pooled.Exec(t.Context(), "SELECT 1")
-		return errors.As(err, &refusal)
+		return errors.As(pooled.Ping(t.Context()), &refusal)
 	})
 	Same(t, "the check's error", refusal.Severity+" "+refusal.Code, "FATAL 57P01")
 

@@ -75,33 +75,10 @@ func beginDrain(t *testing.T, l *Lab) {
 	Must(t, witness.Expect(Administrator))
 }
 
-func TestDrainWaitsForAdvisoryLocks(t *testing.T) {
-	t.Parallel()
-	for _, mode := range []string{"transaction", "session"} {
-		l := NewLab(t, "18", "drain_timeout = '1h'", "event_loops = 1")
-		early, late, other := MustLogin(t, l.Mode(mode)), MustLogin(t, l.Mode(mode)), MustLogin(t, l.Mode(mode))
-		early.Does(t, "SELECT pg_advisory_lock(1)")
-		early.Says(t, "1 Z[I]", Parse("", "SELECT 7"), Sync)
-		late.Does(t, "BEGIN")
-		other.Does(t, "CREATE TEMP TABLE mine ()")
-		beginDrain(t, l)
-		Must(t, other.Expect(Administrator), mode)
-
-		early.Says(t, "2 D[7] C[SELECT 1] Z[I]", Bind("", ""), Execute("", 0), Sync)
-		late.Does(t, "SELECT pg_advisory_lock_shared(2)", "COMMIT")
-		Same(t, "a second worker gets a lock", l.Value("SELECT (pg_try_advisory_xact_lock(1) OR pg_try_advisory_xact_lock(2))::text"), "false")
-		for _, holder := range []*Raw{early, late} {
-			holder.Does(t, "SELECT 1", "BEGIN", "COMMIT", "SELECT pg_advisory_unlock_all()")
-			Must(t, holder.Expect(Administrator), mode)
-		}
-		Await(t, "Fencepost ends", func() bool { return !l.Pooler.Running() })
-	}
-}
-
 // A leader never releases its lock. The log then names it among those whose sessions had to be ended.
 func TestAdvisoryLocksDoNotOutlastTheDrain(t *testing.T) {
 	t.Parallel()
-	for _, timeout := range []time.Duration{0, time.Second} {
+	for _, timeout := range []time.Duration{0, 2 * time.Second} {
 		l := NewLab(t, "18", "drain_timeout = '"+timeout.String()+"'")
 		MustLogin(t, l.Session(), "application_name", "web")
 		MustLogin(t, l.Session(), "application_name", "web")
@@ -110,7 +87,7 @@ func TestAdvisoryLocksDoNotOutlastTheDrain(t *testing.T) {
 		began := time.Now()
 		Must(t, l.Pooler.Signal(syscall.SIGTERM))
 		Must(t, leader.Expect(Administrator))
-		NotBefore(t, "the leader's end", began, timeout)
+		NotBefore(t, "the leader's end", began, timeout/2) // The rest is kept for open transactions.
 		Await(t, "Fencepost ends", func() bool { return !l.Pooler.Running() })
 		Mentions(t, "the log", l.Pooler.Log(),
 			`"application_name":"web","user":"client","database":"session","sessions":2,"total":3`,
@@ -122,7 +99,7 @@ func TestAdvisoryLocksDoNotOutlastTheDrain(t *testing.T) {
 func TestDrainErrorDoesNotFollowAnAnswer(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []string{"transaction", "session"} {
-		l := NewLab(t, "18", "drain_timeout = '1h'", "event_loops = 1")
+		l := NewLab(t, "18", "event_loops = 1")
 		l.SQL("CREATE TABLE late (); GRANT ALL ON late TO PUBLIC")
 		busy, silent := MustLogin(t, l.Mode(mode)), MustLogin(t, l.Mode(mode))
 		busy.Does(t, "BEGIN")

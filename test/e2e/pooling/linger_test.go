@@ -49,7 +49,7 @@ func lingeringProcess(t *testing.T, mode string) (b *Bouncer, replace func()) {
 func TestLingerEndsSessionsOnlyAtPings(t *testing.T) {
 	t.Parallel()
 	pings := [][]pgproto3.FrontendMessage{
-		Script(Query("-- ping")), Script(Query("SELECT 1")), Script(Sync), Script(Run(""), Sync), Script(Bind("", "ping"), Execute("", 0), Sync),
+		Script(Query("-- ping")), Script(Query(";")), Script(Sync), Script(Run(""), Sync), Script(Bind("", "ping"), Execute("", 0), Sync),
 	}
 	for _, mode := range []string{"transaction", "session"} {
 		b, replace := lingeringProcess(t, mode)
@@ -61,7 +61,7 @@ func TestLingerEndsSessionsOnlyAtPings(t *testing.T) {
 		}
 		for range pings {
 			c := b.Client()
-			c.Says(t, "1 Z[I]", Parse("ping", "SELECT 1"), Sync)
+			c.Says(t, "1 Z[I]", Parse("ping", ""), Sync)
 			pooled = append(pooled, c)
 		}
 		replace()
@@ -70,9 +70,9 @@ func TestLingerEndsSessionsOnlyAtPings(t *testing.T) {
 		for i, c := range pooled {
 			Await(t, "a ping is refused", func() bool {
 				for _, other := range spared {
-					other.Asks(t, "SELECT 1", "1")
+					other.Does(t, "-- ping")
 				}
-				c.Asks(t, "SELECT 2", "2")
+				c.Asks(t, "SELECT 1", "1")
 				Must(t, c.Send(pings[i]...))
 				got, err := c.First("EZ")
 				Must(t, err)
@@ -87,6 +87,23 @@ func TestLingerEndsSessionsOnlyAtPings(t *testing.T) {
 		b.Logs("LOG stopped")
 		Same(t, "the log blames an application", strings.Contains(b.Log(), "sessions ended by the shutdown"), false)
 	}
+}
+
+// An application's own SELECT 1 is served for most of the linger. A pool that checks with it then leaves without the drain.
+func TestLingerRefusesSelectOneLate(t *testing.T) {
+	t.Parallel()
+	b := LayBouncer(t, BareLab(t), strings.Replace(PlainINI, "$DIR/log", "", 1)+"sigterm = wait_for_clients\ndrain_linger = 4")
+	b.Start(nil)
+	c := b.Client()
+	began := time.Now()
+	b.Start(nil, "-R")
+	Await(t, "SELECT 1 is refused", func() bool {
+		Must(t, c.Send(Query("SELECT 1")))
+		got, err := c.First("EZ")
+		Must(t, err)
+		return strings.HasSuffix(got, "E[57P01]")
+	})
+	NotBefore(t, "the refusal", began, 3*time.Second)
 }
 
 func TestNoLingerWithoutAnotherProcess(t *testing.T) {
