@@ -184,7 +184,8 @@ type Fencepost struct {
 	// Startup parameters to ignore. Fencepost normally sets a client's startup parameters on each server connection that the
 	// client uses. List a parameter here if the server rejects it. If the list contains "options", Fencepost ignores everything
 	// inside the options parameter, except tracked parameters (see track_extra_parameters). To ignore a tracked parameter, list
-	// it by name; that works only with a pgbouncer.ini or like_pgbouncer.
+	// it exactly as the client spells it: libpq sends timezone, and JDBC sends TimeZone. That works only with a pgbouncer.ini or
+	// like_pgbouncer.
 	IgnoreStartupParameters []string `group:"Startup parameters" key:"ignore_startup_parameters" default:"" reload:"yes"`
 	// Additional parameters whose changes are reported to clients in ParameterStatus messages, if the server reports them.
 	// client_encoding, DateStyle, TimeZone, standard_conforming_strings and application_name are always tracked.

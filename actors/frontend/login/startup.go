@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"fencepost/actors/backend"
 	"fencepost/actors/frontend/cancelkey"
 	"fencepost/actors/frontend/client"
 	"fencepost/actors/frontend/shared"
@@ -174,9 +175,17 @@ func (st *Login) take(p wire.Param) *pgerr.Error {
 	return st.wish(p.Name, p.Value)
 }
 
-// ignores reports whether ignore_startup_parameters applies. In a TOML file it does not apply to a tracked parameter.
+// trackedByPgBouncer are the parameters that PgBouncer 1.26 applies even if track_extra_parameters lacks them.
+var trackedByPgBouncer = backend.Names{"IntervalStyle", "search_path", "default_transaction_read_only", "scram_iterations"}
+
+// ignores reports whether ignore_startup_parameters applies. In a TOML file it does not apply to a tracked parameter. PgBouncer
+// ignores one only in the spelling of the list, so "TimeZone" there lets the "timezone" of libpq pass.
 func (st *Login) ignores(name string) bool {
-	return st.Settings.Ignore[strings.ToLower(name)] && (st.Settings.LikePgBouncer || !st.Deps.Names.Tracks(name))
+	isTracked := st.Deps.Names.Tracks(name)
+	if st.Settings.LikePgBouncer && (isTracked || trackedByPgBouncer.Tracks(name)) {
+		return st.Settings.IgnoreAsSpelt[name]
+	}
+	return !isTracked && st.Settings.Ignore[strings.ToLower(name)]
 }
 
 // withHost is the name of application_name_add_host. It is cut as a server would cut it, which saves each login a question.

@@ -33,6 +33,8 @@ type Settings struct {
 	Ignore map[string]bool // ignore_startup_parameters, lower case
 	Admins map[string]bool
 	Stats  map[string]bool
+	// IgnoreAsSpelt is ignore_startup_parameters in the spelling of the settings.
+	IgnoreAsSpelt map[string]bool
 	// MaxStatements is how many statements a server connection keeps (max_prepared_statements); 0: a client's last until its
 	// transaction ends.
 	MaxStatements int

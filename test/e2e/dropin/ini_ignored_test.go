@@ -1,6 +1,7 @@
 package dropin
 
 import (
+	"strings"
 	"testing"
 
 	. "fencepost/test/e2e"
@@ -22,4 +23,33 @@ func TestINIIgnoresTrackedParameters(t *testing.T) {
 	}
 	b.Client("application_name", "shop").Asks(t, "SHOW application_name", "shop")
 	b.Client("options", "-c DateStyle=German").Asks(t, "SHOW DateStyle", "German, DMY")
+}
+
+// libpq sends PGTZ and PGDATESTYLE in lower case.
+func TestINIIgnoresTrackedParametersOnlyAsSpelt(t *testing.T) {
+	t.Parallel()
+	b := LayBouncer(t, BareLab(t), PlainINI+"ignore_startup_parameters = TimeZone, TIMEZONE, DateStyle, intervalstyle, Search_Path, Work_Mem\n")
+	b.Start(nil)
+	for _, c := range []struct {
+		name, value string
+		isIgnored   bool
+	}{
+		{"timezone", "Asia/Tokyo", false},
+		{"TimeZone", "Asia/Tokyo", true},
+		{"TIMEZONE", "Asia/Tokyo", true},
+		{"datestyle", "German, DMY", false},
+		{"IntervalStyle", "iso_8601", false},
+		{"intervalstyle", "iso_8601", true},
+		{"search_path", "tenant", false},
+		{"work_mem", "77MB", true}, // PgBouncer would refuse this login.
+	} {
+		show, want := "SHOW "+c.name, c.value
+		if c.isIgnored {
+			usual, err := b.Client().Query(show)
+			Must(t, err)
+			want = usual
+		}
+		b.Client(c.name, c.value).Asks(t, show, want)
+		b.Client("options", "-c "+c.name+"="+strings.ReplaceAll(c.value, " ", "")).Asks(t, show, want)
+	}
 }
