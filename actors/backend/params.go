@@ -205,6 +205,15 @@ func (p Params) Reported(tracked Names, name, value string) Params {
 	return p
 }
 
+// SessionUserOf returns the session_authorization of t, whether or not that parameter is tracked. It is "" if no server has reported it.
+func (n Names) SessionUserOf(t Told) string {
+	name := reportNames[SessionUser]
+	if n.Tracks(name) {
+		return n.Value(t.Params, name)
+	}
+	return reportNames.Value(t.Reports, name)
+}
+
 // As is p with the value that other has in one place.
 func (p Params) As(other Params, i int) Params {
 	if p == other || !p.Known() {

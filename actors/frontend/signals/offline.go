@@ -188,9 +188,11 @@ func (d *draft) add(m pgproto3.BackendMessage) {
 // run makes the call. It takes a copy of the draft, so that the drafts of other requests need no allocation.
 func (d draft) run(isWanted func() bool) {
 	target, hasOtherRole := d.sideTarget(), d.hasOtherRole()
+	sessionUser := d.Deps.Names.SessionUserOf(d.session.Told)
 	check := func() permission {
 		p := d.checker.check(target)
-		if hasOtherRole { // The side connection has the login's role.
+		// The side connection has the login's rights, because it has neither the client's settings nor those of connect_query.
+		if hasOtherRole || sessionUser != p.sessionUser {
 			p.mayCancel, p.mayTerminate = false, false
 		}
 		return p

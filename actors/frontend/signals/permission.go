@@ -15,18 +15,21 @@ import (
 
 // permission is what a server has said about a caller. The zero value says that it has not answered.
 type permission struct {
-	roleOID                 string
+	roleOID, sessionUser    string
 	mayCancel, mayTerminate bool
 	// hasTimeouts says that pg_terminate_backend() has its second argument.
 	hasTimeouts bool
 }
 
 func readPermission(row [][]byte) permission {
-	if len(row) != 4 {
+	if len(row) != 5 {
 		return permission{}
 	}
 	version, _ := strconv.Atoi(string(row[3]))
-	return permission{roleOID: string(row[0]), mayCancel: string(row[1]) == "t", mayTerminate: string(row[2]) == "t", hasTimeouts: version >= 140000}
+	return permission{
+		roleOID: string(row[0]), sessionUser: string(row[4]),
+		mayCancel: string(row[1]) == "t", mayTerminate: string(row[2]) == "t", hasTimeouts: version >= 140000,
+	}
 }
 
 // canJudge reports false if the server has not answered, or has no function for the call.
