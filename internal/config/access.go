@@ -152,6 +152,9 @@ func (r *reader) warnOfRules(c *Config) {
 		if rule.Instead != "" {
 			warn(rule.At + ": " + rule.Instead + refused)
 		}
+		if rule.LDAP != nil && looksLikeReference(rule.LDAP.BindPassword) {
+			warn(rule.At + ": " + literalSecretRule)
+		}
 		if rule.Map != "" && !c.Maps.Has(rule.Map) {
 			warn(fmt.Sprintf("%s: there is no map %q in auth_ident_file%s", rule.At, rule.Map, refused))
 		}

@@ -141,6 +141,7 @@ func (r *reader) section(dst any, known []setting, table map[string]any, path ..
 			r.problem(unknownSetting(path[0], key, known), nil, at...)
 			continue
 		}
+		r.warnOfLiterals(table[key], at)
 		field := into.Field(known[i].index)
 		if raw, ok := r.ownValue(table[key], field.Type(), at); ok {
 			r.value(field, known[i], raw, at)

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"unique"
 
@@ -14,8 +15,8 @@ import (
 )
 
 // Secret is a password or a verifier. It is written in the settings as it is, as "file:PATH" (the file's contents
-// without the final line end) or as "env:NAME" (an environment variable), and resolved when the settings are loaded. While a
-// password is being changed there are two, the new one and the old one.
+// without the final line end and blank lines) or as "env:NAME" (an environment variable), and resolved when the settings are loaded.
+// While a password is being changed there are two, the new one and the old one.
 // Every way of printing it shows only whether it is set. The zero value is not set. Secrets may be compared with ==.
 type Secret struct {
 	// A pointer, because a wrong verb makes fmt print fields without asking Format; interned, so that == compares values.
@@ -207,7 +208,10 @@ func resolveSecrets(raw any, from secretSource) (s Secret, rule string) {
 	return found[0].changing(found[1])
 }
 
-func withoutLineEnd(s string) string { return strings.TrimSuffix(strings.TrimSuffix(s, "\n"), "\r") }
+// lastLineEnd includes the blank lines after it. Spaces before it can be part of a password.
+var lastLineEnd = regexp.MustCompile(`[\r\n]\s*$`)
+
+func withoutLineEnd(s string) string { return lastLineEnd.ReplaceAllString(s, "") }
 
 // resolveSecret turns what is written in the settings into a Secret. rule says what is wrong, without the secret.
 func resolveSecret(written string, from secretSource) (s Secret, rule string) {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strings"
 	"unicode"
 )
@@ -77,6 +78,9 @@ func (r *reader) listUser(c *Config, at, name string, written [2]string) {
 	if rule != "" {
 		r.tolerate(at+rule, lineSkipped, nil, "fencepost", "auth_file")
 		return
+	}
+	if slices.ContainsFunc(written[:], looksLikeReference) {
+		r.warn(at+literalSecretRule, nil, "fencepost", "auth_file")
 	}
 	secret := NewSecret(written[0])
 	if secret.IsSet() && written[1] != "" {
