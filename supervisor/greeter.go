@@ -231,6 +231,9 @@ func (g *greeter) admit(s wire.Startup, rest []byte) {
 		return
 	}
 	if e := g.unsafe(s.User); e != nil {
+		if g.l.s.settings.Load().LogErrors {
+			g.l.s.log.Info().Str("user", s.User).Str("database", g.who.Database).Stringer("addr", g.conn.RemoteAddr()).Err(e).Msg("login refused")
+		}
 		g.refuse(e)
 		return
 	}
@@ -281,8 +284,11 @@ func (g *greeter) isAdmin(s wire.Startup) bool {
 	return wantsConsoleOnSocket && (g.l.s.settings.Load().Admins[s.User] || shared.Consoles[s.User])
 }
 
-// NoteError counts a refusal for the status page.
-func (g *greeter) NoteError(e *pgerr.Error) { g.l.s.sentErrors.Add(g.who, e) }
+// NoteError counts a refusal for the status page and the metrics.
+func (g *greeter) NoteError(e *pgerr.Error) {
+	g.l.s.sentErrors.Add(g.who, e)
+	g.l.s.sentErrors.CountRefusedLogin(e)
+}
 
 // noteFailedHandshake names an expired certificate, because the alert of a client that rejects it often cannot be read.
 func (g *greeter) noteFailedHandshake(err error) {

@@ -68,6 +68,7 @@ type Log struct {
 	// The rings are separate so that a port scanner cannot displace the errors of an outage.
 	failures, routine ring
 	totals            totals
+	refusedLogins     map[string]uint64
 	added             atomic.Uint64
 }
 

@@ -80,6 +80,7 @@ type Pause struct {
 // Logins are Process.Logins.
 type Logins struct {
 	Tokens      []tokens.Status           // of each password_command
+	Refused     map[string]uint64         // logins of clients, by SQLSTATE
 	WithClients tlsconf.Counts            // TLS handshakes
 	WithServers map[string]tlsconf.Counts // by shard
 	// Expires is when the certificates that this process shows run out, by shard; "" is for those that clients see. Zero: it shows none.

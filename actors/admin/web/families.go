@@ -82,7 +82,7 @@ func processFamilies(ops admin.Operations) []metrics.Family {
 	}
 }
 
-// loginFamilies are TLS handshakes by outcome, and programs that print passwords.
+// loginFamilies are refused logins, TLS handshakes by outcome, and programs that print passwords.
 func loginFamilies(l survey.Logins) []metrics.Family {
 	done := metrics.Family{Name: "tls_handshakes_total", Type: metrics.Counter, Labels: []string{"with", "shard"},
 		Help: "TLS handshakes that succeeded, with clients (label with=clients) and with the servers of each shard (with=servers)."}
@@ -117,7 +117,12 @@ func loginFamilies(l survey.Logins) []metrics.Family {
 			expiry.Samples = append(expiry.Samples, single(float64(at.Unix()), with, shard)...)
 		}
 	}
-	return []metrics.Family{done, failed, failures, expiry}
+	refused := metrics.Family{Name: "logins_refused_total", Type: metrics.Counter, Labels: []string{"sqlstate"},
+		Help: "Client connections that an error ended before their login was complete, by SQLSTATE. With like_pgbouncer, the label has the specific code even if the client got 08P01."}
+	for _, code := range slices.Sorted(maps.Keys(l.Refused)) {
+		refused.Samples = append(refused.Samples, single(float64(l.Refused[code]), code)...)
+	}
+	return []metrics.Family{done, failed, failures, expiry, refused}
 }
 
 func loopFamilies(loops []eventloop.Loop) []metrics.Family {

@@ -2,6 +2,7 @@ package login
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -43,7 +44,7 @@ func (st *Login) identify() *pgerr.Error {
 		refusal = access.CheckCertificate(demand, secured.Verified(), st.User)
 	}
 	if refusal != nil {
-		return refusal
+		return st.failed(refusal)
 	}
 	search := st.searchFor(demand)
 	if !demand.Peer && search.lookup == nil {
@@ -185,8 +186,8 @@ func (st *Login) stepped(m *authenticated) *pgerr.Error {
 
 // failed is what the client hears of err, which may be nil.
 func (st *Login) failed(err error) *pgerr.Error {
-	if cause := errors.Unwrap(err); cause != nil && st.Settings.LogErrors {
-		st.Deps.Log.Info().Str("user", st.User).Str("database", st.Database).Err(cause).Msg("login refused")
+	if err != nil && st.Settings.LogErrors {
+		st.Line().Err(cmp.Or(errors.Unwrap(err), err)).Msg("login refused")
 	}
 	isWrongPassword := err != nil && pgerr.As(err).Code == pgerr.InvalidPassword
 	if isWrongPassword && st.sasl && st.Settings.LikePgBouncer {
