@@ -97,8 +97,11 @@ func (d Demand) NeedsKnownUser(trustListedOnly bool) bool {
 	if d.NeedsSecret() {
 		return false
 	}
-	return d.Peer || d.has(hba.Cert) || trustListedOnly && d.has(hba.Trust)
+	return d.IsPeerOrCert() || trustListedOnly && d.has(hba.Trust)
 }
+
+// IsPeerOrCert reports whether the operating system or a certificate vouches for the client's name.
+func (d Demand) IsPeerOrCert() bool { return d.Peer || d.has(hba.Cert) }
 
 // RefuseUnknown returns the error for a user who is not listed. lookedUp says that auth_query has not found it either.
 func (d Demand) RefuseUnknown(user string, lookedUp bool) *pgerr.Error {

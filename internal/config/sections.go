@@ -159,3 +159,13 @@ func (c *Config) Knows(user string) bool {
 	u := c.Users[user]
 	return u != nil && (u.listed || u.Password.IsSet() || !c.Fencepost.LikePgBouncer)
 }
+
+// NamesUser reports whether a user has an entry in [users], or is an auth_user or the user of a database.
+func (c *Config) NamesUser(user string) bool {
+	for _, db := range c.Databases {
+		if user == db.AuthUser || user == db.User {
+			return true
+		}
+	}
+	return user == c.Fencepost.AuthUser || c.Users[user] != nil
+}

@@ -37,6 +37,9 @@ func (st *Login) searchFor(demand auth.Demand) userSearch {
 		s.lookup = settings.Lookup(st.Database, demand.Method)
 	case s.mustBeKnown && s.listed == nil:
 		s.lookup = settings.Lookup(st.Database, auth.Trust) // Any other method would get a mock for an unknown user.
+		// An auth_query often leaves out the auth_user. PgBouncer admits the users that its settings name, even if the query has no row.
+		needsNoRow := s.lookup != nil && demand.IsPeerOrCert() && settings.NamesUser(st.User)
+		s.mustBeKnown = !needsNoRow
 	}
 	return s
 }

@@ -28,6 +28,8 @@ type Settings struct {
 	// Lookup returns how users are looked up who are not in the settings, by the database that a client asks for; nil: they are not. What
 	// it returns blocks until ctx ends; an unknown user's Secret is a mock, or nil where m asks for nothing.
 	Lookup func(database string, m auth.Method) func(ctx context.Context, user string) (*auth.Secret, error)
+	// NamesUser is config.Config.NamesUser. It must be set if Lookup is.
+	NamesUser func(user string) bool
 	// Route of a database and user, or why there is none.
 	Route  func(database, user string) (*Route, *pgerr.Error)
 	Ignore map[string]bool // ignore_startup_parameters, lower case

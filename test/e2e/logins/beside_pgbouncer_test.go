@@ -22,6 +22,8 @@ type loginMethod struct {
 	authType, rules, more string
 	// difference quotes docs/compatibility.md if Fencepost may admit more clients than PgBouncer.
 	difference string
+	// admitsAlike says that Fencepost must also admit every client that PgBouncer admits.
+	admitsAlike bool
 }
 
 var loginMethods = []loginMethod{
@@ -62,6 +64,18 @@ func TestLoginsBesidePgBouncer(t *testing.T) {
 		t.Run(fmt.Sprint(i, " ", m.authType), func(t *testing.T) { table.play(t, m) })
 		m.more += "\nauth_user = postgres\nauth_dbname = plain"
 		t.Run(fmt.Sprint(i, " ", m.authType, " with auth_query"), func(t *testing.T) { table.play(t, m) })
+	}
+}
+
+// An auth_query often leaves out the auth_user, and other roles that have many rights or no password.
+func TestUsersThatAuthQueryOmitsBesidePgBouncer(t *testing.T) {
+	t.Parallel()
+	table := newLoginTable(t)
+	table.files["users"] = ""
+	table.add("postgres", "")
+	const lookup = "client_tls_sslmode = verify-full\nauth_query = SELECT $1::text, '' WHERE false\n"
+	for _, authUser := range []string{"auth_user = postgres", "auth_user = postgres\nauth_dbname = plain", "[databases]\nplain = $PG auth_user=postgres"} {
+		table.play(t, loginMethod{authType: "hba", rules: "local all all peer map=m\nhostssl all all all cert", more: lookup + authUser, admitsAlike: true})
 	}
 }
 
@@ -151,7 +165,7 @@ func (table *loginTable) play(t *testing.T, m loginMethod) {
 		theirRefusal, ourRefusal := table.try(t, theirs, a), table.try(t, ours, a)
 		if ourRefusal == nil {
 			admitted++
-		} else if theirRefusal == nil && a.user == table.listed && m.difference == "" {
+		} else if theirRefusal == nil && (a.user == table.listed || m.admitsAlike) && m.difference == "" {
 			t.Errorf("%v: only Fencepost refuses: %v", a, ourRefusal)
 		}
 		if ourRefusal != nil && a.database == "pgbouncer" {
