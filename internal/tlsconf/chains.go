@@ -68,10 +68,25 @@ func (b *Bundle) preferredCopy(c, issuer *x509.Certificate, now time.Time) *x509
 	return outdated
 }
 
-// CAWarning says why a CA file verifies no client's certificate; "" if it can.
+// CAWarning says why a CA file verifies no client's certificate, or none of one of its CAs; "" if it can.
 func CAWarning(f Files) string {
-	if f.CA == nil || slices.ContainsFunc(f.CA.certificates, isRoot) {
+	if f.CA == nil {
 		return ""
 	}
-	return fmt.Sprintf("holds no root CA, so no certificate can be verified: add the certificate of %q", f.CA.certificates[0].Issuer)
+	all := f.CA.certificates
+	if !slices.ContainsFunc(all, isRoot) {
+		return fmt.Sprintf("holds no root CA, so no certificate can be verified: add the certificate of %q", all[0].Issuer)
+	}
+	for _, ca := range all {
+		// A cross-signed CA has several certificates, and one of them with its issuer is enough.
+		isUsableCopy := func(c *x509.Certificate) bool { return bytes.Equal(c.RawSubject, ca.RawSubject) && f.CA.hasIssuerOf(c) }
+		if ca.IsCA && !slices.ContainsFunc(all, isUsableCopy) {
+			return fmt.Sprintf("holds %q without its issuer, so its certificates are refused: add the certificate of %q", ca.Subject, ca.Issuer)
+		}
+	}
+	return ""
+}
+
+func (b *Bundle) hasIssuerOf(c *x509.Certificate) bool {
+	return isRoot(c) || slices.ContainsFunc(b.certificates, func(issuer *x509.Certificate) bool { return sameName(c.RawIssuer, issuer.RawSubject) })
 }

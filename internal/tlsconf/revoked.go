@@ -112,3 +112,10 @@ func ListWarning(f Files, now time.Time) string {
 	}
 	return ""
 }
+
+// LacksRootList reports whether there is a CRL file in which no root CA has a valid list. Every client's certificate is refused then.
+func LacksRootList(f Files, now time.Time) bool {
+	r, _ := parseRevocations(f) // The caller has reported an error before.
+	isUsableRoot := func(ca *x509.Certificate) bool { return isRoot(ca) && checkCurrent(r.of(ca), ca, now) == nil }
+	return r != nil && !slices.ContainsFunc(f.CA.certificates, isUsableRoot)
+}

@@ -14,10 +14,10 @@ import (
 )
 
 // Try runs the query once for a user, for check --connect.
-func Try(ctx context.Context, conn *side.Conn, query, user string) error {
+func Try(ctx context.Context, conn *side.Conn, query, user string) (found bool, err error) {
 	l := link{conn: conn}
-	_, _, err := l.ask(ctx, query, user)
-	return err
+	_, found, err = l.ask(ctx, query, user)
+	return found, err
 }
 
 // ask runs the query. The connection is closed if ctx ends before the answer.

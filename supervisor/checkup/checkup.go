@@ -19,7 +19,8 @@ import (
 )
 
 // Run writes what it finds to out, and changes nothing anywhere. It returns an error if a source, or the login of a monitor, a forced
-// user or auth_user fails, or if a shard would get no primary. isSound is false then, and after any warning.
+// user or auth_user fails, if a shard would get no primary, or if the settings lock out certificates or a user of the console.
+// isSound is false then, and after any warning.
 func Run(ctx context.Context, cfg *config.Config, out io.Writer) (isSound bool, err error) {
 	r := &report{out: out}
 	cfg, unfit := r.askSources(ctx, cfg)
@@ -44,7 +45,7 @@ func Run(ctx context.Context, cfg *config.Config, out io.Writer) (isSound bool, 
 	r.checkJoin(ctx, cfg.Fleet)
 	r.checkCapacity(cfg, roomOfServers(visits))
 	r.checkCertificates(ctx, &cfg.Fencepost)
-	err = cmp.Or(failed, unfit)
+	err = cmp.Or(failed, unfit, r.checkClientCAs(&cfg.Fencepost), p.checkConsoleUsers(ctx, r, logins))
 	return !r.hasWarned && err == nil, err
 }
 

@@ -25,6 +25,7 @@ type visit struct {
 	shard      *config.Shard
 	target     backend.Target
 	query      string        // auth_query, to be run; "": none
+	sought     string        // the user whom it looks up; "": the auth_user
 	monitors   *config.Shard // whose monitor's login this is; nil: another one
 	otherwise  []string      // databases to try if the target's is refused
 	unchecked  bool          // the host has the role any, and need not say what it is
@@ -40,6 +41,7 @@ type visit struct {
 
 	untested string          // why the login was not made or not completed, or ""
 	refusal  *pgconn.PgError // of the login, not of a query
+	isFound  bool            // auth_query has returned a row
 	identity role.Identity
 	settings serverSettings
 	said     string
@@ -72,7 +74,7 @@ func (v *visit) run(ctx context.Context) {
 	defer cancel()
 	defer conn.CloseAndWait(ctx) // The user's next login must not meet its CONNECTION LIMIT.
 	if v.query != "" {
-		v.err = authquery.Try(ctx, conn, v.query, v.target.User)
+		v.isFound, v.err = authquery.Try(ctx, conn, v.query, cmp.Or(v.sought, v.target.User))
 	}
 	if login.Proof == nil {
 		v.said = "logged in; it does not report its role"

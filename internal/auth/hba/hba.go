@@ -121,6 +121,23 @@ func (r *Rules) Applicable(c Client) []*Rule {
 	return []*Rule{own}
 }
 
+// UsesPeerOrCert reports whether a user can meet a rule with one of these methods. It tries one address of each rule.
+func (r *Rules) UsesPeerOrCert(user, database string) bool {
+	for i, rule := range r.list {
+		c := Client{User: user, Database: database, TLS: true}
+		if len(rule.from) > 0 {
+			c.Addr = rule.from[0].Addr()
+		} else if rule.kind != "local" {
+			c.Addr = netip.IPv4Unspecified()
+		}
+		isPeerOrCert := rule.Method == Peer || rule.Method == Cert
+		if isPeerOrCert && r.Find(c) == &r.list[i] {
+			return true
+		}
+	}
+	return false
+}
+
 // EmptyFiles returns the entries among the rule's databases and users that are an @file without a name in it.
 func (r *Rule) EmptyFiles() (entries []string) {
 	for _, n := range slices.Concat(r.databases, r.users) {
