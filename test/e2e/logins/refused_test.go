@@ -21,7 +21,10 @@ func TestRefusedLoginsAreCountedAndLogged(t *testing.T) {
 	a := newAccount(l, "", "secret")
 	setSecret(l, a.name, a.password)
 	writeFile(l, "hba", "host all rejected all reject\nhostssl all bare all cert\nhost all "+a.name+",unknown all md5\nhost all ops,norole,"+AnyUser+" all trust\n")
-	l.Pooler.Edit(t, func(s string) string { return ReplaceLine(s, "auth_type", "auth_type = 'hba'\nauth_hba_file = 'hba'") })
+	l.Pooler.Edit(t, func(s string) string {
+		s = ReplaceLine(s, "log_pooler_errors", "")
+		return ReplaceLine(s, "auth_type", "auth_type = 'hba'\nauth_hba_file = 'hba'")
+	})
 	try := func(user, more string) error {
 		const dsn = "host=127.0.0.1 port=%d dbname=transaction sslmode=require password=wrong user=%s %s"
 		c, err := pgconn.Connect(t.Context(), fmt.Sprintf(dsn, l.Transaction().Port(), user, more))
