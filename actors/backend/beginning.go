@@ -30,6 +30,7 @@ type Beginning struct {
 type Triggered struct {
 	Settings state.Settings
 	// Fragile: there may be more, which nothing can put back. The connection is closed where another would be reset.
+	// A connect_query that changes the session's user sets this too.
 	Fragile bool
 	// Pins: that is something of which each client needs its own.
 	Pins bool

@@ -187,7 +187,7 @@ func (b *Backend) cleanNext() {
 		b.end(true, errors.New("the transaction could not be ended"))
 	case b.clean.reset != "" && b.clean.reset != unlisten && b.login.Triggered.Fragile:
 		b.mayTerminate = true
-		b.end(true, errors.New("a reset would remove the session state from login triggers"))
+		b.end(true, errors.New("a reset would remove the session state from login triggers or connect_query"))
 	case b.clean.reset != "" && b.clean.step != resetting:
 		b.clean.step = resetting
 		b.request(b.clean.reset)

@@ -236,8 +236,13 @@ func prepare(ctx context.Context, c *pgconn.PgConn, t Target) (*Login, error) {
 	var left map[string]string
 	var warning error
 	if t.Connect != nil {
+		user := c.ParameterStatus("session_authorization")
 		if left, warning = t.Connect.run(ctx, c, t.Params); warning != nil && c.IsClosed() {
 			return nil, warning
+		}
+		// No startup packet can set this, so a reset would give the next client the rights of the login.
+		if c.ParameterStatus("session_authorization") != user {
+			found.triggered.Fragile = true
 		}
 		// In a startup packet they would be there before the triggers run.
 		maps.DeleteFunc(left, func(name, _ string) bool { return Beginning{Triggered: found.triggered.Settings}.IsSetByTrigger(name) })

@@ -81,7 +81,8 @@ type Database struct {
 	// host until it fails). If unset, it is "round-robin".
 	LoadBalanceHosts HostOrder `key:"load_balance_hosts" example:"disable" reload:"yes"`
 	// SQL to run on each new server connection before a client uses it. If it fails, Fencepost logs the error and uses the
-	// connection anyway.
+	// connection anyway. If it runs SET SESSION AUTHORIZATION, Fencepost replaces a connection instead of resetting it. A client can still
+	// undo that statement, so it is no substitute for a user with fewer rights.
 	ConnectQuery string `key:"connect_query" example:"SET statement_timeout = 30000" reload:"yes"`
 	// client_encoding for clients that set none.
 	ClientEncoding string `key:"client_encoding" example:"UTF8" reload:"yes"`

@@ -19,7 +19,7 @@ func TestSignalsOfALoweredSuperuser(t *testing.T) {
 			forced := func(mode, connectQuery string) Place {
 				databases++
 				name := fmt.Sprint("forced", databases)
-				const section = "\n[databases.%s]\nshard = 'main'\ndbname = %q\nuser = 'postgres'\npool_mode = %q\nconnect_query = %q\n"
+				const section = "\n[databases.%s]\nshard = 'main'\ndbname = %q\nuser = 'postgres'\npool_mode = %q\npool_size = 1\nconnect_query = %q\n"
 				l.Pooler.Edit(t, func(s string) string { return s + fmt.Sprintf(section, name, l.DB, mode, connectQuery) })
 				l.Console().Does(t, "RELOAD")
 				return l.Mode(name)
@@ -33,11 +33,14 @@ func TestSignalsOfALoweredSuperuser(t *testing.T) {
 				c.Says(t, signalDenied, Query(terminateOf(target)))
 				c.Does(t, "BEGIN", "SELECT 1")
 				c.Says(t, "E[42501] Z[E]", Query(terminateOf(target)))
+				c.Does(t, "ROLLBACK")
 				c.Terminate()
 			}
 			for _, lower := range []string{"SET SESSION AUTHORIZATION " + AnyUser, "SELECT lower_rights()", "SET ROLE " + AnyUser} {
 				isDenied(MustLogin(t, forced("transaction", lower)))
-				isDenied(MustLogin(t, forced("session", lower)))
+				session := forced("session", lower)
+				isDenied(MustLogin(t, session))
+				isDenied(MustLogin(t, session)) // The reset between two clients must not bring the login's rights back.
 				c := MustLogin(t, powerful)
 				c.Does(t, lower)
 				isDenied(c)
