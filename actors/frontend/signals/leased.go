@@ -1,6 +1,8 @@
 package signals
 
 import (
+	"strings"
+
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/actors/backend"
@@ -34,6 +36,8 @@ type leased struct {
 	outcome outcome
 	// corrects is set while the server runs a call that was carried out here.
 	corrects bool
+	// awaitsFiller is set from addFiller until the server has answered that statement.
+	awaitsFiller bool
 }
 
 // step says how far the client's present message has come.
@@ -178,6 +182,7 @@ func sendAndWait(r *relay.Pass, messages []byte) {
 func (l *leased) release(r *relay.Pass, m request.Message) *pgerr.Error {
 	e := l.outcome.err
 	if e == nil {
+		l.addFiller(r, m)
 		return nil // Another feature may still make it wait, so Sends takes the next step.
 	}
 	if m.Type != wire.MsgQuery {
@@ -187,6 +192,16 @@ func (l *leased) release(r *relay.Pass, m request.Message) *pgerr.Error {
 		return e
 	}
 	return nil
+}
+
+// addFiller puts an empty SELECT in front of a call in a Query. Since PostgreSQL 18, our Execute has begun an implicit transaction block,
+// and only a Query with several statements ends that. Otherwise the client's later statements would not commit.
+func (l *leased) addFiller(r *relay.Pass, m request.Message) {
+	hasImplicitBlock := r.Server.Status() == wire.TxIdle && backend.MajorVersion(r.Backend.Login().Params["server_version"]) >= 18
+	if m.Type == wire.MsgQuery && hasImplicitBlock && !l.awaitsFiller {
+		l.awaitsFiller = true
+		r.Replace(m, wire.AppendQuery(nil, "SELECT WHERE false;"+strings.TrimSuffix(string(m.Text()), "\x00")))
+	}
 }
 
 // Sends implements relay.Feature.
@@ -230,7 +245,8 @@ func (l *leased) notePortal(name []byte, bound *call) {
 
 // Answered implements relay.Feature.
 func (l *leased) Answered(answers conversation.Answers, seen backend.Seen) conversation.Answers {
-	if l.step != asking && !l.corrects && !seen.Failed {
+	editsAnswers := l.step == asking || l.corrects || l.awaitsFiller
+	if !editsAnswers && !seen.Failed {
 		return answers
 	}
 	kept := answers[:0]
@@ -239,6 +255,8 @@ func (l *leased) Answered(answers conversation.Answers, seen backend.Seen) conve
 		case a.Is(wire.MsgErrorResponse):
 			l.failed(&a)
 		case l.step == asking && l.takesOwnAnswer(&a):
+			continue
+		case l.awaitsFiller && l.takesFillerAnswer(&a):
 			continue
 		case l.corrects && l.dropsOrCorrects(&a):
 			continue
@@ -252,7 +270,7 @@ func (l *leased) Answered(answers conversation.Answers, seen backend.Seen) conve
 }
 
 func (l *leased) failed(a *conversation.Answer) {
-	l.corrects = false
+	l.corrects, l.awaitsFiller = false, false
 	if l.step == asking {
 		l.step = skipped
 	}
@@ -271,6 +289,14 @@ func (l *leased) takesOwnAnswer(a *conversation.Answer) bool {
 		return true
 	}
 	return false
+}
+
+// takesFillerAnswer reports whether an answer is to the statement of addFiller.
+func (l *leased) takesFillerAnswer(a *conversation.Answer) bool {
+	if a.Type == wire.MsgCommandComplete && !a.IsUnfinished {
+		l.awaitsFiller = false
+	}
+	return a.Type == wire.MsgRowDescription || a.Type == wire.MsgCommandComplete
 }
 
 // dropsOrCorrects replaces the row of the call, and reports whether the client must not get the answer. A row can come in pieces.

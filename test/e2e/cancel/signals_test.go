@@ -298,3 +298,29 @@ func TestSignalsBeforeTheStatementBegins(t *testing.T) {
 	Must(t, err)
 	Mentions(t, "the statement's answer", got, targetStopped)
 }
+
+// PostgreSQL 18 puts whatever follows an Execute into an implicit transaction block, which a Query with one statement does not end.
+func TestSignalLeavesNoTransactionOpen(t *testing.T) {
+	t.Parallel()
+	for _, setting := range []string{"resolve_commits = false", "resolve_commits = true"} {
+		t.Run(setting, func(t *testing.T) { commitsAfterSignals(t, NewLab(t, "18", setting)) })
+	}
+}
+
+func commitsAfterSignals(t *testing.T, l *Lab) {
+	l.Hold()
+	l.SQL("CREATE TABLE kept()", "GRANT ALL ON kept TO PUBLIC")
+	target := MustLogin(t, l.Transaction())
+	for _, at := range []Place{l.Session(), l.Transaction()} {
+		c := MustLogin(t, at)
+		c.Does(t, "SELECT pg_advisory_lock_shared(7, 7)") // The caller keeps its server connection.
+		for _, call := range []string{cancelOf(target), fmt.Sprintf("SELECT pg_cancel_backend(%d) -- nobody", target.PID^1<<24)} {
+			_, err := c.Exchange(1, Query(call))
+			Must(t, err)
+			c.Says(t, "C[INSERT 0 1] Z[I]", Query("INSERT INTO kept DEFAULT VALUES"))
+		}
+		c.Says(t, signalDone, Query(cancelOf(target)))
+		cancelsInEveryForm(t, at, "I", "SELECT pg_advisory_lock_shared(7, 7)")
+	}
+	target.Asks(t, "SELECT count(*) FROM kept", "4")
+}
