@@ -9,7 +9,7 @@ var fieldDocs = map[string]string{
 	"databases.auth_query":                    "Overrides auth_query for this database.",
 	"databases.auth_user":                     "Overrides auth_user for this database.",
 	"databases.client_encoding":               "client_encoding for clients that set none.",
-	"databases.connect_query":                 "SQL to run on each new server connection before a client uses it. If it fails, Fencepost logs the error and uses the connection anyway.",
+	"databases.connect_query":                 "SQL to run on each new server connection before a client uses it. If it fails, Fencepost logs the error and uses the connection anyway. If it runs SET SESSION AUTHORIZATION, Fencepost replaces a connection instead of resetting it. A client can still undo that statement, so it is no substitute for a user with fewer rights.",
 	"databases.datestyle":                     "DateStyle for clients that set none.",
 	"databases.dbname":                        "Name of the database on the server. If unset, it is the name that the client connects to.",
 	"databases.failover_enabled":              "Overrides failover_enabled for this database.",
