@@ -67,7 +67,7 @@ func (c *Console) perform(ctx context.Context, from, verb string, args []string)
 		return survey.PackedQueries(ctx, c.ops, args[0] == prose.YesNo(true))
 	case verb == survey.LoginVerb && len(args) == 4:
 		login := survey.Login{Shard: args[0], Host: args[1], Database: args[2], User: args[3]}
-		return [][]string{c.ops.LoginTrials().Try(login)}, nil
+		return [][]string{c.ops.LoginTrials().Try(ctx, login)}, nil
 	case verb == offerVerb:
 		return c.offer().Rows(), nil
 	case verb == survey.ResetVerb:

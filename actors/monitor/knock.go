@@ -26,7 +26,7 @@ func (w *worker) knock(ctx context.Context, cfg Config, phase uint32) {
 		if w.unused.Load() && n%unusedKnocks != 0 {
 			continue
 		}
-		if cfg.Refusals.AsksInClearText(string(cfg.Host), cfg.User, cfg.Database) {
+		if cfg.Refusals.AsksInClearText(cfg.User, cfg.Database) {
 			cfg.User = probeUser
 		}
 		if f := knockOnce(ctx, cfg, new(lateness)); f != nil && f.kind == Starting {

@@ -5,8 +5,10 @@ import (
 	"crypto/sha256"
 	"errors"
 	"io"
+	"strings"
 	"time"
 
+	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
 )
 
@@ -36,41 +38,40 @@ func (a *Attempt) place() place { return place{a.Address, a.User, a.Database} }
 func (a *Attempt) Begin(ctx context.Context, c *Credentials) error {
 	password, _ := c.own().Plaintext()
 	a.inClearText = offer{a.Address, a.User, wire.AuthCleartext, sha256.Sum256([]byte(password))}
-	if a.Refusals == nil || !a.Refusals.mayAskInClearText(a.place()) {
-		return nil
-	}
-	if err := a.refusalOfPAM(); err != nil {
-		return err
-	}
-	var ended <-chan struct{}
-	a.endTrial, ended = a.Refusals.join(a.inClearText)
-	if ended == nil || a.Need != Optional {
+	if a.Refusals == nil || a.Refusals.rulesOutPAM(a.place()) {
 		return nil
 	}
 	limit := pamPatience
 	if deadline, ok := ctx.Deadline(); ok { // A slow login needs most of that time.
 		limit = min(limit, time.Until(deadline)/4)
 	}
+	a.join(ctx, a.inClearText, limit)
+	if answer := a.Refusals.against(a.place(), a.inClearText, a.Need); answer != nil && mayBeOfPAM(answer) {
+		a.release()
+		return &PasswordError{answer: answer, need: a.Need, wasWithheld: true}
+	}
+	return nil
+}
+
+// mayBeOfPAM goes by the text, because LDAP has the same SQLSTATE. Every translation of the message names the method.
+// An error of Fencepost's own comes from hangUp, after which the server names none.
+func mayBeOfPAM(answer error) bool {
+	return strings.Contains(answer.Error(), "PAM") || errors.As(answer, new(*pgerr.Error))
+}
+
+// join makes an optional login wait for the answer to another with the same offer, until the limit or the end of ctx.
+func (a *Attempt) join(ctx context.Context, o offer, limit time.Duration) {
+	a.release()
+	var ended <-chan struct{}
+	a.endTrial, ended = a.Refusals.join(o)
+	if ended == nil || a.Need != Optional {
+		return
+	}
 	select {
 	case <-ended:
 	case <-ctx.Done():
 	case <-time.After(limit):
 	}
-	return a.refusalOfPAM()
-}
-
-func (a *Attempt) refusalOfPAM() error {
-	if last, holds := a.Refusals.against(a.place(), a.inClearText, a.Need); holds && last.mayBeOfPAM() {
-		return a.errorFor(last)
-	}
-	return nil
-}
-
-func (a *Attempt) errorFor(last refusal) *PasswordError {
-	if last.wasNotSent() { // Not even a monitor tries that again.
-		return &PasswordError{answer: last.answer, need: Optional, wasWithheld: true}
-	}
-	return &PasswordError{answer: last.answer, need: a.Need, wasWithheld: true}
 }
 
 // Login is Credentials.Login for this attempt. End must follow.
@@ -117,28 +118,19 @@ func (a *Attempt) offer(method uint32, secret []byte) error {
 	if a.Refusals == nil {
 		return nil
 	}
-	leadsSinceBegin := a.endTrial != nil && o == a.inClearText
-	if !leadsSinceBegin {
-		a.release()
-		var ended <-chan struct{}
-		a.endTrial, ended = a.Refusals.join(o)
-		if ended != nil && a.Need != ForClient {
-			select {
-			case <-ended:
-			case <-time.After(patience):
-			}
-		}
+	if method != wire.AuthCleartext { // Begin has waited for that one.
+		a.join(context.Background(), o, patience)
 	}
-	if last, holds := a.Refusals.against(a.place(), o, a.Need); holds {
-		a.withheld = a.errorFor(last)
+	if answer := a.Refusals.against(a.place(), o, a.Need); answer != nil {
+		a.withheld = &PasswordError{answer: answer, need: a.Need, wasWithheld: true}
 		return a.withheld
 	}
 	return nil
 }
 
-// hangUp returns why a request cannot be answered. PAM counts that like a wrong password, so it is remembered as one.
-func (a *Attempt) hangUp(request uint32, why error) error {
-	if a.Refusals != nil && request == wire.AuthCleartext {
+// hangUp returns why a prompt for clear text cannot be answered. PAM counts that like a wrong password, so it is remembered as one.
+func (a *Attempt) hangUp(why error) error {
+	if a.Refusals != nil {
 		a.Refusals.noteRefused(a.place(), a.inClearText, why)
 	}
 	return why

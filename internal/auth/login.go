@@ -74,7 +74,7 @@ func (l *login) next() error {
 	}
 	// Behind a message that was not seen whole the driver would read the server itself.
 	if l.mustBind && request != wire.AuthSASL && m[0] != wire.MsgErrorResponse && (l.over || !aside(m[0])) {
-		return l.attempt.hangUp(request, pgerr.ServerUnbound())
+		return pgerr.ServerUnbound()
 	}
 	if ok {
 		switch request {
@@ -83,7 +83,7 @@ func (l *login) next() error {
 		case wire.AuthCleartext:
 			password, ok := l.credentials.own().Plaintext()
 			if !ok {
-				return l.attempt.hangUp(request, pgerr.NoServerPassword(l.credentials.user))
+				return l.attempt.hangUp(pgerr.NoServerPassword(l.credentials.user))
 			}
 			return l.prove(request, []byte(password), append([]byte(password), 0))
 		case wire.AuthMD5:

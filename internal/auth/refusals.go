@@ -2,12 +2,9 @@ package auth
 
 import (
 	"crypto/sha256"
-	"errors"
-	"strings"
 	"sync"
 	"time"
 
-	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
 )
 
@@ -76,14 +73,6 @@ type refusal struct {
 
 func (r *refusal) isPausing() bool { return time.Since(r.at) < r.pause }
 
-// wasNotSent reports whether Fencepost could not answer the prompt, which time does not change.
-func (r *refusal) wasNotSent() bool { return errors.As(r.answer, new(*pgerr.Error)) }
-
-// mayBeOfPAM goes by the text, because LDAP has the same SQLSTATE. Every translation of the message names the method.
-func (r *refusal) mayBeOfPAM() bool {
-	return r.wasNotSent() || strings.Contains(r.answer.Error(), "PAM")
-}
-
 // Forget gives every password another try.
 func (r *Refusals) Forget() {
 	r.mu.Lock()
@@ -91,35 +80,26 @@ func (r *Refusals) Forget() {
 	r.all = nil
 }
 
-// AsksInClearText reports whether the last such login met the prompt that PAM uses. r may be nil.
-func (r *Refusals) AsksInClearText(address, user, database string) bool {
+// AsksInClearText reports whether the last such login at any server met the prompt that PAM uses. r may be nil.
+func (r *Refusals) AsksInClearText(user, database string) bool {
 	if r == nil {
 		return false
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.latest[place{address, user, database}].method == wire.AuthCleartext
-}
-
-// MayHangUpOnPAM reports whether a login has no password in plain text, and is not known to do without.
-func (r *Refusals) MayHangUpOnPAM(s Source, user, database string) bool {
-	c, isFixed := s.(*Credentials)
-	return isFixed && c.own().kind != kindPlain && r.mayAskInClearText(place{user: user, database: database})
-}
-
-// mayAskInClearText assumes of a new place that its server has the same pg_hba.conf as the others.
-func (r *Refusals) mayAskInClearText(p place) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if last, isKnown := r.latest[p]; isKnown {
-		return last.method == wire.AuthCleartext
-	}
-	for other, last := range r.latest {
-		if other.user == p.user && other.database == p.database && last.method != wire.AuthCleartext {
-			return false
+	for p, last := range r.latest {
+		if p.user == user && p.database == database && last.method == wire.AuthCleartext {
+			return true
 		}
 	}
-	return true
+	return false
+}
+
+func (r *Refusals) rulesOutPAM(p place) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	last, isKnown := r.latest[p]
+	return isKnown && last.method != wire.AuthCleartext
 }
 
 // join makes the logins of a burst send a password only once before they know the answer. The first one gets a function that it must call
@@ -142,16 +122,19 @@ func (r *Refusals) join(o offer) (end func(), ended <-chan struct{}) {
 	}, nil
 }
 
-// against returns the refusal that keeps a login from sending a password, if there is one.
-func (r *Refusals) against(p place, o offer, need Need) (refusal, bool) {
+// against returns the server's answer if that keeps a login from sending a password, and otherwise nil.
+func (r *Refusals) against(p place, o offer, need Need) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	last := r.all[o]
 	if last == nil || need == ForClient || r.worksAt(p, o) {
-		return refusal{}, false
+		return nil
 	}
-	triesAgain := (need == ForMonitor || last.worksElsewhere) && !last.wasNotSent()
-	return *last, !triesAgain || last.isPausing()
+	triesAgain := need == ForMonitor || last.worksElsewhere
+	if triesAgain && !last.isPausing() {
+		return nil
+	}
+	return last.answer
 }
 
 // worksAt needs mu. A password can work in one database although another, with a directory of its own, refuses it.
@@ -198,7 +181,7 @@ func (r *Refusals) noteAccepted(p place, accepted offer) {
 	for o, last := range r.all {
 		isSameServer := o.address == accepted.address
 		switch {
-		case o.user != accepted.user, last.wasNotSent():
+		case o.user != accepted.user:
 		case isNews && wasRefused && o.digest == accepted.digest:
 			delete(r.all, o)
 		case isNews && isSameServer: // Logins with the user's other password may still be under way.

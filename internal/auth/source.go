@@ -65,20 +65,11 @@ func (c *Credentials) LogIn(_ context.Context, _ Server, login func(*Credentials
 type Change struct {
 	turn chan struct{}
 
-	mu    sync.Mutex // guards what follows
-	both  [2]*Credentials
-	first int // the one to try first
-	know  knowledge
+	mu      sync.Mutex // guards what follows
+	both    [2]*Credentials
+	first   int  // the one to try first
+	isTaken bool // whether both[first] was accepted the last time that one was tried
 }
-
-// knowledge is what is known of the passwords of a Change.
-type knowledge int
-
-const (
-	untried knowledge = iota
-	taken             // both[first], the last time that one was tried
-	neither           // by the last login that has ended; its database may be the only one that refuses them
-)
 
 // patience bounds the wait for another login to find out which password is right: its server may be down, this one's not.
 const patience = 500 * time.Millisecond
@@ -98,7 +89,7 @@ func NewChange(user, now, before string) *Change {
 
 // LogIn implements Source.
 func (s *Change) LogIn(ctx context.Context, _ Server, login func(*Credentials) error) error {
-	if s.knows() != taken {
+	if _, isTaken := s.present(); !isTaken {
 		wait := time.NewTimer(patience)
 		defer wait.Stop()
 		select {
@@ -109,17 +100,13 @@ func (s *Change) LogIn(ctx context.Context, _ Server, login func(*Credentials) e
 			return ctx.Err()
 		}
 	}
-	c, bothWereRefused := s.present()
+	c, _ := s.present()
 	err := login(c)
 	other := s.learn(c, err)
 	if !Refuses(err) {
 		return err
 	}
-	remaining := []*Credentials{other}
-	if !bothWereRefused || IsPasswordWithheld(err) {
-		remaining = append(remaining, c) // The server may change its mind between the two.
-	}
-	for _, next := range remaining {
+	for _, next := range []*Credentials{other, c} { // c may have been withheld, or the server may change its mind between the two.
 		more := login(next)
 		s.learn(next, more)
 		if !Refuses(more) {
@@ -130,23 +117,14 @@ func (s *Change) LogIn(ctx context.Context, _ Server, login func(*Credentials) e
 		}
 		err = more
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.know = neither
 	return err
 }
 
-func (s *Change) knows() knowledge {
+// present returns what to try first, and whether a server has accepted it.
+func (s *Change) present() (c *Credentials, isTaken bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.know
-}
-
-// present returns what to try first, and whether the last login has failed with both.
-func (s *Change) present() (c *Credentials, bothWereRefused bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.both[s.first], s.know == neither
+	return s.both[s.first], s.isTaken
 }
 
 // learn notes what came of a login with c, and returns the other credentials.
@@ -159,12 +137,10 @@ func (s *Change) learn(c *Credentials, err error) (other *Credentials) {
 	}
 	switch {
 	case err == nil:
-		s.first, s.know = i, taken
+		s.first, s.isTaken = i, true
 	case IsPasswordWithheld(err):
 	case Refuses(err) && i == s.first: // else another login has found that out already
-		if s.first = 1 - i; s.know == taken {
-			s.know = untried
-		}
+		s.first, s.isTaken = 1-i, false
 	}
 	return s.both[1-i]
 }

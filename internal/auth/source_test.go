@@ -102,17 +102,6 @@ func TestChangeTriesOnce(t *testing.T) {
 		t.Errorf("later: %d failed, %d wrong attempts", failed, server.wrong)
 	}
 
-	// With neither each login tries both, since its database may take one.
-	server.set("another")
-	for range 5 {
-		if source.LogIn(t.Context(), Server{}, server.login) == nil {
-			t.Error("let in")
-		}
-	}
-	if server.wrong != 11 {
-		t.Errorf("%d wrong attempts in 5 logins, want 11", server.wrong)
-	}
-
 	// It is changed while a login tries one after the other.
 	source = NewChange("u", "new", "old")
 	server.set("old")

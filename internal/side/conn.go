@@ -7,11 +7,9 @@ package side
 
 import (
 	"context"
-	"errors"
 	"io"
 	"net"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -74,7 +72,6 @@ func Connect(ctx context.Context, cfg *pgconn.Config, timeout time.Duration) (*C
 	c := &Conn{closeLimit: timeout}
 	cfg.OnNotification = func(*pgconn.PgConn, *pgconn.Notification) { c.isNotified = true }
 	cfg.LookupFunc = skipLookup
-	stopAtRefusedPassword(cfg)
 	ctx, stop := context.WithTimeout(ctx, timeout)
 	defer stop()
 	var err error
@@ -88,23 +85,6 @@ func Connect(ctx context.Context, cfg *pgconn.Config, timeout time.Duration) (*C
 		return nil, WithGrantHint(err, settings)
 	}
 	return c, nil
-}
-
-// stopAtRefusedPassword keeps pgconn from sending a refused password again in the other TLS mode. It would, because LDAP and PAM answer
-// with the SQLSTATE of pg_hba.conf.
-func stopAtRefusedPassword(cfg *pgconn.Config) {
-	var isRefused atomic.Bool // pgconn dials for a cancel on a goroutine of its own.
-	dial, goesOn := cfg.DialFunc, cfg.OnPgError
-	cfg.OnPgError = func(c *pgconn.PgConn, e *pgconn.PgError) bool {
-		isRefused.Store(e.Routine == "auth_failed")
-		return goesOn(c, e)
-	}
-	cfg.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
-		if isRefused.Load() {
-			return nil, errors.New("not tried again, to avoid locking the account")
-		}
-		return dial(ctx, network, address)
-	}
 }
 
 // PID is the process that the server has named at login.

@@ -85,6 +85,19 @@ func TestBurstInARotationFailsOnce(t *testing.T) {
 	})
 }
 
+// Each login tries both passwords, since its database may take one. Only the first tries one of them twice.
+func TestRotationWithTwoWrongPasswords(t *testing.T) {
+	withEachDirectory(t, func(t *testing.T, d *directory) {
+		change := auth.NewChange("u", "new", "newer")
+		for range 5 {
+			d.logIn(t, "shop", change)
+		}
+		if n := d.failures.Load(); n != 11 {
+			t.Errorf("%d failures in 5 logins, want 11", n)
+		}
+	})
+}
+
 func TestNoPasswordIsWithheldFromAClient(t *testing.T) {
 	withEachDirectory(t, func(t *testing.T, d *directory) {
 		for _, source := range []auth.Source{auth.NewCredentials("u", "old"), auth.NewChange("u", "new", "old"), auth.NewChange("u", "old", "new")} {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -21,7 +20,7 @@ import (
 )
 
 // This file has all members try a login that fails at this one. Their open connections prove nothing, because those outlast an expired
-// certificate and a new pg_hba.conf. A refused password is the exception: a try from each member would lock the account.
+// certificate and a new pg_hba.conf. They are not asked if a try from each member could lock the account.
 
 // LoginVerb asks members to try a Login, whose fields are the arguments. The answer is an outcome. A failure adds its error and its LoginFault.
 const LoginVerb = "TRY LOGIN"
@@ -99,30 +98,39 @@ func (t *LoginTrials) Start(ops Process, logins []Login) {
 	}
 }
 
-// run returns the zero Trial unless the login has failed here. It may work again, and then the others' success says nothing.
+// run tries the login here before it asks the members.
 func (t *LoginTrials) run(ops Process, login Login) Trial {
-	target, isKnown := t.Target(login)
-	if !isKnown {
-		return Trial{}
-	}
-	own := t.logIn(target)
+	// PAM delays a refusal for longer than trialLimit, and a password whose refusal nobody has heard would be sent again.
+	own := t.tryWithin(context.Background(), login, 2*trialLimit)
 	if own[0] != loginFails {
 		return Trial{}
 	}
 	trial := Trial{Login: login, Error: own[1], Fault: LoginFault(own[2])}
-	if trial.Fault == FaultOfPassword {
+	target, _ := t.Target(login)
+	// A pool's password may come from a client that the others have not seen, and PAM counts a login without a password.
+	othersMayHangUp := login.Database != "" && target.Refusals.AsksInClearText(target.User, target.Database)
+	if trial.Fault == FaultOfPassword || othersMayHangUp {
 		return trial
 	}
+	return runTrial(ops, login)
+}
+
+// runTrial returns the zero Trial unless the login has failed here. It may work again, and then the others' success says nothing.
+func runTrial(ops Process, login Login) Trial {
 	ctx, cancel := context.WithTimeout(context.Background(), ask.Limit)
 	defer cancel()
-	// After an error there are no answers, and so there are no witnesses.
+	// After an error there are no answers, and so there is no result.
 	answers, _ := ask.Members(ctx, ops, 2*trialLimit, LoginVerb, login.Shard, login.Host, login.Database, login.User)
+	trial := Trial{Login: login}
+	failsHere := false
 	for _, a := range answers {
 		outcome := slices.Concat(a.Rows...)
 		switch {
 		case a.IsSelf:
-			if slices.Contains(outcome, loginWorks) {
-				return Trial{}
+			failsHere = slices.Contains(outcome, loginFails)
+			if len(outcome) > 2 {
+				trial.Error = outcome[1]
+				trial.Fault = LoginFault(outcome[2])
 			}
 		case slices.Contains(outcome, loginWorks):
 			trial.WorksAt = append(trial.WorksAt, a.Member)
@@ -130,58 +138,37 @@ func (t *LoginTrials) run(ops Process, login Login) Trial {
 			trial.FailsAt = append(trial.FailsAt, a.Member)
 		}
 	}
+	if !failsHere {
+		return Trial{}
+	}
 	return trial
 }
 
 // Try answers LoginVerb. It blocks for trialLimit at most.
-func (t *LoginTrials) Try(login Login) (outcome []string) {
-	target, isKnown := t.Target(login)
-	if !isKnown {
-		return []string{loginUnknown}
-	}
-	// A pool's password may come from a client that only another member has seen.
-	if login.Database != "" && target.Refusals.MayHangUpOnPAM(target.Source, target.User, target.Database) {
-		return []string{loginUnknown}
-	}
-	return t.logIn(target)
+func (t *LoginTrials) Try(ctx context.Context, login Login) (outcome []string) {
+	return t.tryWithin(ctx, login, trialLimit)
 }
 
-// logIn blocks for trialLimit at most. The login itself goes on for longer, because PAM delays a refusal, and a password whose refusal
-// nobody has heard would be sent again.
-func (t *LoginTrials) logIn(target backend.Target) (outcome []string) {
+func (t *LoginTrials) tryWithin(ctx context.Context, login Login, limit time.Duration) (outcome []string) {
 	defer t.trying.Add(-1)
-	if t.trying.Add(1) > maxTrials {
+	isBusy := t.trying.Add(1) > maxTrials
+	target, isKnown := t.Target(login)
+	if isBusy || !isKnown {
 		return []string{loginUnknown}
 	}
-	target.Timeout = firstTrialPause
+	target.Timeout = limit
 	target.Params = map[string]string{"application_name": "fencepost login trial"}
 	began := time.Now()
-	ended := make(chan error, 1)
-	guard.Go(guard.LogOnly, func() { // It ends with the timeout.
-		ctx, cancel := context.WithTimeout(context.Background(), target.Timeout)
-		defer cancel()
-		conn, err := backend.OpenSide(ctx, t.Dialer, target)
-		ended <- err
-		if err == nil {
-			conn.Close()
-		}
-	})
-	var err error
-	select {
-	case err = <-ended:
-	case <-time.After(trialLimit):
-		err = errTrialIsLate
-	}
+	conn, err := backend.OpenSide(ctx, t.Dialer, target)
 	if err != nil {
 		return outcomeOf(err)
 	}
+	defer conn.Close()
 	if time.Since(began) > trialLimit/2 {
 		return []string{loginUnknown}
 	}
 	return []string{loginWorks}
 }
-
-var errTrialIsLate = fmt.Errorf("no answer in time: %w", context.DeadlineExceeded)
 
 // outcomeOf does not count the refusal of a server that is full, which admits members by chance.
 func outcomeOf(err error) []string {

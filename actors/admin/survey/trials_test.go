@@ -8,12 +8,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"fencepost/actors/backend"
 	"fencepost/internal/auth"
 	"fencepost/internal/pgerr"
 )
@@ -40,38 +37,6 @@ func TestOutcomeOfALoginIgnoresNames(t *testing.T) {
 		if got[len(got)-1] != c.want || strings.Contains(fmt.Sprint(got), "private") {
 			t.Errorf("%q, want %q", got, c.want)
 		}
-	}
-}
-
-// slowRefuser takes as long as pam_unix to refuse a login.
-type slowRefuser struct {
-	backend.Dialer
-	answers chan struct{}
-}
-
-func (d slowRefuser) Dial(ctx context.Context, t backend.Target) (*backend.Login, error) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(t.Timeout):
-	case <-time.After(2 * time.Second):
-		d.answers <- struct{}{}
-	}
-	return nil, context.DeadlineExceeded
-}
-
-func TestTrialNeverHangsUpOnPAM(t *testing.T) {
-	for password, want := range map[string]string{"": "unknown 0", "wrong": "fails 1"} {
-		synctest.Test(t, func(t *testing.T) {
-			server := slowRefuser{answers: make(chan struct{}, 1)}
-			trials := LoginTrials{Dialer: server, Target: func(Login) (backend.Target, bool) {
-				return backend.Target{Source: auth.NewCredentials("u", password), Refusals: new(auth.Refusals)}, true
-			}}
-			outcome := trials.Try(Login{Database: "shop"})
-			time.Sleep(time.Minute)
-			if got := fmt.Sprint(outcome[0], " ", len(server.answers)); got != want {
-				t.Errorf("password %q: the outcome and the refusals that were heard are %q, want %q", password, got, want)
-			}
-		})
 	}
 }
 

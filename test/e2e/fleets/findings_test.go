@@ -140,6 +140,26 @@ func TestOthersDoNotTryARefusedPassword(t *testing.T) {
 	Same(t, "wrong passwords", failures(), 1)
 }
 
+// The server may be using PAM, which would count each member that lacks the password.
+func TestOthersDoNotTryAPoolsLoginInClearText(t *testing.T) {
+	t.Parallel()
+	l := StartFleet(t, fleet.Config{Change: func(i int, s product.Settings) {
+		password := "stale"
+		if i == 1 {
+			password = "right"
+		}
+		Must(t, s.Add("[databases.transaction]\nuser = 'shop'\npassword = '"+password+"'"))
+	}})
+	server := l.Servers[0]
+	hba := filepath.Join(server.DataDir, "pg_hba.conf")
+	Must(t, os.WriteFile(hba, []byte("host all shop all password\n"+File(t, hba)), 0o600))
+	Must(t, server.Exec(t.Context(), "CREATE ROLE shop NOLOGIN PASSWORD 'right'", "ALTER SYSTEM SET log_connections = on", "SELECT pg_reload_conf()"))
+
+	begin(t, l.Members[1], "SELECT 1")
+	Await(t, "two trials", func() bool { return strings.Count(server.Log(), "fencepost login trial") >= 2 })
+	Same(t, "wrong passwords", strings.Count(server.Log(), `authentication failed for user "shop"`), 0)
+}
+
 func TestOthersTryAHostThatComesFromASource(t *testing.T) {
 	t.Parallel()
 	l := StartFleet(t, fleet.Config{})

@@ -9,10 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgconn"
-
-	"fencepost/internal/auth"
-	"fencepost/internal/side"
 	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/testcert"
 	. "fencepost/test/e2e"
@@ -186,14 +182,14 @@ func TestOneDatabaseRefusesWhatAnotherTakes(t *testing.T) {
 	}
 }
 
-// A source that the server refuses with TLS does not try the same password without it.
-func TestSourceSendsAWrongPasswordOnce(t *testing.T) {
+// A monitor without a password cannot answer a prompt for clear text. It needs no RELOAD when the server stops asking.
+func TestMonitorRecoversWhenTheMethodIsCorrected(t *testing.T) {
 	t.Parallel()
-	l := newLockout(t, Front{})
-	l.setPassword("ldap", "new")
-	cfg, err := pgconn.ParseConfig("postgres://shop:old@" + l.Node.Addr() + "/postgres?sslmode=prefer")
-	Must(t, err)
-	_, err = side.Connect(t.Context(), cfg, time.Minute)
-	Same(t, "refused", auth.Refuses(err), true)
-	Same(t, "wrong passwords", l.failures(), 1)
+	l := newLockout(t, Front{Shard: []string{`monitor_user = "watcher"`}})
+	l.SQL("CREATE ROLE watcher LOGIN")
+	l.rules("host all watcher all password")
+	l.Pooler = StartPooler(t, l.Settings)
+	l.Notes(l.Node.Addr(), "monitor=rejected")
+	l.rules("host all watcher all trust")
+	l.Elects(l.Node, "healthy")
 }
