@@ -1,5 +1,6 @@
 // Command tally reads the output of go test -json. It prints a line for each package and the output of failed tests, and counts the tests
-// at the end. With -audit it checks instead that the runs in its input have left out no test of the repository.
+// at the end. With -audit it checks instead that the runs in its input have left out no test of the repository, and with -slowest it
+// shows where their time went.
 package main
 
 import (
@@ -11,12 +12,16 @@ import (
 func main() {
 	verbose := flag.Bool("v", false, "print the output of every test")
 	list := flag.String("audit", "", "fail if a test below this folder has not passed and is not in the named `list`")
+	count := flag.Int("slowest", 0, "print this `number` of the slowest packages and tests")
 	flag.Parse()
 
 	var err error
-	if *list != "" {
+	switch {
+	case *list != "":
 		err = audit(os.Stdin, os.Stdout, os.DirFS("."), *list)
-	} else {
+	case *count > 0:
+		err = slowest(os.Stdin, os.Stdout, *count)
+	default:
 		err = report(os.Stdin, os.Stdout, *verbose)
 	}
 	if err != nil {

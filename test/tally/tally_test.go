@@ -105,3 +105,21 @@ func TestAudit(t *testing.T) {
 		}
 	}
 }
+
+func TestSlowestAddsUpTheRuns(t *testing.T) {
+	const runs = `{"Action":"pass","Package":"fencepost/a","Test":"TestA","Elapsed":2}
+{"Action":"pass","Package":"fencepost/a","Test":"TestB","Elapsed":3}
+{"Action":"pass","Package":"fencepost/a","Elapsed":5}
+{"Action":"fail","Package":"fencepost/a","Test":"TestA","Elapsed":2}
+{"Action":"fail","Package":"fencepost/a","Elapsed":2}
+`
+	const want = `seconds  runs  package
+      7     2  a
+seconds  runs  test
+      4     2  a TestA
+`
+	var out strings.Builder
+	if err := slowest(strings.NewReader(runs), &out, 1); err != nil || out.String() != want {
+		t.Errorf("%v\n%s", err, &out)
+	}
+}
