@@ -8,12 +8,12 @@ build-pam: ## bin/fencepost with PAM (cgo: needs gcc and libpam's headers)
 # Systems and processors besides Linux on amd64 that the program is built for.
 ELSEWHERE := linux/arm64 darwin/amd64 darwin/arm64 freebsd/amd64 freebsd/arm64
 
-# These programs are thrown away, so the compiler need not optimize them.
+# These programs are thrown away, so the compiler need not optimize them. With -trimpath, all clones share the compiled packages.
 .PHONY: build-elsewhere
 build-elsewhere: ## that the program builds for Linux on arm64, macOS and FreeBSD
 	@for to in $(ELSEWHERE); do \
 		echo "== $$to"; \
-		GOGC=400 CGO_ENABLED=0 GOOS=$${to%/*} GOARCH=$${to#*/} $(GO) build -gcflags='all=-N -l -dwarf=false' -o /dev/null ./cmd/fencepost; \
+		GOGC=400 CGO_ENABLED=0 GOOS=$${to%/*} GOARCH=$${to#*/} $(GO) build -trimpath -gcflags='all=-N -l -dwarf=false' -o /dev/null ./cmd/fencepost; \
 	done
 
 .PHONY: test-install

@@ -1,56 +1,77 @@
 #!/bin/bash
 # make test-all: runs each target below, also after one has failed. Then it checks that every test of the repository has passed
 # in one of them or is listed in test/left-out.txt.
+#
+# It begins with make test, unless QUICK_RECORD names the RECORD of a make test that has just run after make test-all-tools.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-steps=(
-	test-long
-	test-timed
-	test-epoll
-	test-drivers
-	test-pam
-	test-proxies
-	test-haproxy
-	test-parser
-	'twins STANDBY=true SCRIPTS=200' # From 200 scripts on, the twins check the standby's share of the reads.
-	race-actors
-)
-# These only compute. They run beside the steps, whenever a processor has nothing else to do.
-idle_steps=(race-compile vet lint build-elsewhere)
+steps=(test-rest test-timed test-epoll test-drivers test-pam test-proxies test-haproxy race-actors)
 
-make postgresql ALL_VERSIONS=1
-scripts/install.sh git iproute2 iptables gcc pam # The idle steps must not run apt-get beside another step.
-record=$PWD/out/test/record.json
-rm -f "$record"
+# These do not depend on real time. They run beside the steps, whenever a processor has nothing else to do. The first three
+# builds fill caches for the steps, in the order in which those need them.
+background_builds=(releases-compile build-pam race-compile vet lint build-elsewhere)
+background_tests=(test-hasim test-parser)
+
+make test-all-tools test-program
+results=$PWD/out/test/all
+rm -rf "$results"
+mkdir -p "$results"
+export RECORD=$results/steps.json STEP_TIMES=$results/steps.times
+
+sessions=()
+stop_background() {
+	for session in "${sessions[@]}"; do
+		kill -- "-$session" 2>/dev/null || true
+	done
+}
+trap stop_background EXIT
 
 # Linux may share the processors among sessions first (autogroups), and each process of PostgreSQL has a session of its own. So a low
-# priority takes effect only in a session that has a low priority too.
-idle_log=out/test/idle.log
-setsid chrt --idle 0 bash -c 'echo 19 >/proc/self/autogroup; exec make --keep-going "$@"' idle "${idle_steps[@]}" &>"$idle_log" &
-idle_session=$!
-trap 'kill -- -$idle_session' EXIT
+# priority takes effect only in a session that has a low priority too. With nice, /proc/stat counts this work separately.
+start_in_background() {
+	local name=$1
+	shift
+	RECORD=$results/$name.json STEP_TIMES=$results/$name.times TEST_TIMEOUT=80m setsid nice -n 19 chrt --idle 0 \
+		bash -c 'echo 19 >/proc/self/autogroup; exec scripts/steps.sh "$@"' "$name" "$@" &>"$results/$name.log" &
+	sessions+=($!)
+}
 
-failed=()
-for step in "${steps[@]}"; do
-	printf '== %4d s  make %s\n' $SECONDS "$step"
-	# shellcheck disable=SC2086 # A step may have arguments.
-	make $step RECORD="$record" || failed+=("make $step")
+status=0
+if [ -n "${QUICK_RECORD:-}" ]; then
+	cp "$QUICK_RECORD" "$results/quick.json"
+else
+	scripts/steps.sh test || status=1
+fi
+
+start_in_background builds "${background_builds[@]}"
+start_in_background tests "${background_tests[@]}"
+scripts/steps.sh "${steps[@]}" || status=1
+
+echo "== $(date +%T)  waiting for the background"
+began=$SECONDS
+for session in "${sessions[@]}"; do
+	wait "$session" || status=1
 done
-printf '== %4d s  make %s\n' $SECONDS "${idle_steps[*]}"
-wait $idle_session || failed+=("make ${idle_steps[*]}")
 trap - EXIT
-cat "$idle_log"
+printf '== %10d s  waiting for the background\n' $((SECONDS - began)) >>"$STEP_TIMES"
+sed '/^ *[0-9]* s  \.\.\. /d' "$results"/*.log # The lines that only show progress are of no use afterwards.
 
 # This run judges times, so nothing runs beside it. Eight members saturate two slow cores.
-printf '== %4d s  make soak-routine\n' $SECONDS
-make soak-routine SOAKFLAGS='-grow-to 6' || failed+=('make soak-routine')
+scripts/steps.sh "soak-routine SOAKFLAGS='-grow-to 6'" || status=1
 
-printf '== %4d s  tests that were left out\n' $SECONDS
-out/test/tally -audit test/left-out.txt <"$record" || failed+=('the check for tests that were left out')
+echo '== the slowest packages and tests'
+cat "$results"/*.json | out/test/tally -slowest 30
 
-for step in "${failed[@]}"; do
-	echo "== failed: $step"
-done
-[ ${#failed[@]} -eq 0 ]
+echo '== tests that were left out'
+if ! cat "$results"/*.json | out/test/tally -audit test/left-out.txt; then
+	echo '== FAIL the check for tests that were left out' >>"$STEP_TIMES"
+	status=1
+fi
+
+echo '== in the background'
+cat "$results"/{builds,tests}.times
+echo '== one after another'
+cat "$STEP_TIMES"
+[ $status -eq 0 ]
 echo '== all passed'

@@ -15,7 +15,8 @@ endif
 
 # The program under test. Go's cache of results does not see it, hence -count=1. The timeout is for a package that hangs.
 TESTED = $${FENCEPOST_E2E_PROGRAM:-$(CURDIR)/out/test/fencepost}
-TESTFLAGS ?= -count=1 -timeout 25m -vet=off
+TEST_TIMEOUT ?= 25m
+TESTFLAGS ?= -count=1 -timeout $(TEST_TIMEOUT) -vet=off
 
 # The end-to-end tests compile in half the time without inlining.
 NO_INLINING := '-gcflags=fencepost/test/e2e/...=-l -dwarf=false'
@@ -26,10 +27,14 @@ RECORD ?= /dev/null
 GO_TEST = $(BUILD_ENV) FENCEPOST_E2E_PROGRAM=$(TESTED) $(GO) test -json $(TESTFLAGS) $(NO_INLINING)
 TALLY = | tee -a $(RECORD) | out/test/tally $(if $(VERBOSE),-v)
 
+# Go's cache keeps no test binaries. With these flags, a package that several targets run is linked once, and again only after a change.
+# Go refuses them for two packages whose folders have the same name.
+KEEP_BINARIES := -o out/test/binaries/ '-ldflags=-s -w'
+
 # $(call only,A B) selects TestA and TestB, and runs the packages that have them one at a time. A name may be a regular expression.
 alternatives = Test($(subst $() ,|,$(strip $(1))))
 packages_with = $(sort $(dir $(shell grep -rlE --include='*_test.go' --exclude-dir=out '^func $(call alternatives,$(1))\b' .)))
-only = -p 1 -run '^$(call alternatives,$(1))$$' $(call packages_with,$(1))
+only = $(KEEP_BINARIES) -p 1 -run '^$(call alternatives,$(1))$$' $(call packages_with,$(1))
 
 # The system's PostgreSQL, and the versions that the argument, PG, FENCEPOST_PG or a flag -pg names.
 NAMED = $(PG) $(FENCEPOST_PG) $(patsubst -pg=%,%,$(filter -pg=%,$(subst -pg ,-pg=,$(subst --pg,-pg,$(strip $(SOAKFLAGS) $(BENCHFLAGS))))))
@@ -56,17 +61,30 @@ test-tools: postgresql
 	@scripts/install.sh psycopg python3-venv openssl set-user gcc
 	@[ "$$(id -u)" -ne 0 ] || scripts/install.sh iproute2 iptables || echo '== without them the tests of network namespaces are skipped'
 
-# Tests whose names begin like this put an upper bound on a duration. They need a quiet machine, so they have their own target.
-TIMED := TestTimed
+# All that the steps of test-all install. Some of them run side by side, and only one apt-get can run at a time.
+.PHONY: test-all-tools
+test-all-tools:
+	@scripts/install.sh ca-certificates postgresql git iproute2 iptables gcc pam pam-wrapper psycopg python3-venv openssl set-user java node php django
+	@$(MAKE) postgresql ALL_VERSIONS=1
 
-# $(call in_turn,flags,packages) runs all tests but the timed ones. A package whose tests can start PostgreSQL depends on real time, so it
-# runs alone. With -p 1, not even the compiler runs beside it. The other packages run first, side by side.
-in_turn = alone=$$($(GO) list -test -f '{{.ImportPath}} {{.Deps}}' $(2) | sed -n 's|\.test .*/rig/pgcluster.*||p'); \
-	together=$$($(GO) list $(2) | grep -vxF "$$alone"); \
+# Tests with such names put an upper bound on a duration. They need a quiet machine, so they have their own target.
+TIMED := Timed.*
+
+# make test-drivers runs the tests with such names, with more drivers and versions than make test-long.
+DRIVERS := .*Driver.*
+
+# $(call in_turn,flags,packages,names) runs all tests but the timed ones and the named ones. A package whose tests can start PostgreSQL depends
+# on real time, so it runs alone. With -p 1, not even the compiler runs beside it, so these packages are built beforehand, on all
+# processors. The other packages run first, side by side.
+in_turn = packages=$$($(GO) list $(2)); \
+	alone=$$($(GO) list -test -f '{{.ImportPath}} {{.Deps}}' $$packages | sed -n 's|\.test .*/rig/pgcluster.*||p'); \
+	together=$$(grep -vxF "$$alone" <<<"$$packages"); \
+	skip='^$(call alternatives,$(TIMED) $(3))$$'; \
 	{ \
 		status=0; \
-		$(GO_TEST) $(1) -skip '^$(TIMED)' $$together || status=$$?; \
-		$(GO_TEST) $(1) -skip '^$(TIMED)' -p 1 $$alone; \
+		$(GO_TEST) $(1) -skip "$$skip" $$together || status=$$?; \
+		$(GO_TEST) $(1) $(KEEP_BINARIES) -c -json=false $$alone || status=$$?; \
+		$(GO_TEST) $(1) $(KEEP_BINARIES) -skip "$$skip" -p 1 $$alone; \
 		exit $$status; \
 	} $(TALLY)
 
@@ -74,9 +92,31 @@ in_turn = alone=$$($(GO) list -test -f '{{.ImportPath}} {{.Deps}}' $(2) | sed -n
 test-long: test-tools test-program ## the tests of all packages, on every version of PostgreSQL that is installed
 	@export FENCEPOST_WORLD_FULL=1; $(call in_turn,,./...)
 
+# The packages whose tests do less with -short.
+SHORTENED = $(sort $(dir $(shell grep -rlF --include='*_test.go' --exclude-dir=out 'testing.Short()' .)))
+
+# These have run at their full length in make test, make race-actors or make test-hasim.
+import_paths = $(shell $(GO) list $(1))
+RUN_ELSEWHERE = $(filter-out $(call import_paths,$(SHORTENED)),$(call import_paths,$(QUICK_PACKAGES))) \
+	$(call import_paths,$(RACE_PACKAGES) ./test/hasim)
+
+# This is the part of test-long that no other step of test-all runs.
+.PHONY: test-rest
+test-rest: test-tools test-program
+	@export FENCEPOST_WORLD_FULL=1; $(call in_turn,,$(filter-out $(RUN_ELSEWHERE),$(call import_paths,./...)),$(DRIVERS))
+
+.PHONY: test-hasim
+test-hasim: test-program ## the simulated failovers, which need no server and do not depend on real time
+	@$(GO_TEST) ./test/hasim $(TALLY)
+
+# This only fills the cache of released programs.
+.PHONY: releases-compile
+releases-compile: test-program
+	@$(GO_TEST) -run '^TestReleasesBuild$$' ./test/e2e $(TALLY)
+
 .PHONY: test-timed
 test-timed: test-tools test-program ## the tests that put an upper bound on a duration, one at a time; run nothing beside them
-	@$(GO_TEST) $(call only,Timed.*) $(TALLY)
+	@$(GO_TEST) $(call only,$(TIMED)) $(TALLY)
 
 # Pipelines, large messages, TLS, cancels, clients and servers that vanish, several loops, and a failover.
 ON_EPOLL := Conversations ConversationsTogether MixedProtocolsUnderLoad DeepPipeline Copy HugeMessages ClientsSpeakTLS ServersSpeakTLS \
@@ -90,7 +130,7 @@ test-epoll: test-tools test-program ## a part of the end-to-end tests on epoll a
 .PHONY: test-drivers
 test-drivers: test-tools test-program ## every driver, JDBC, node-postgres, PDO and Django too, against every version
 	@scripts/install.sh java node php django
-	@FENCEPOST_E2E_FULL=1 $(GO_TEST) $(call only,.*Driver.*) $(TALLY)
+	@FENCEPOST_E2E_FULL=1 $(GO_TEST) $(call only,$(DRIVERS)) $(TALLY)
 
 .PHONY: test-random
 test-random: test-tools test-program ## only the tests with generated inputs: simulated histories, twin scripts and random runs of the pool
@@ -191,10 +231,11 @@ race-compile:
 	@$(BUILD_ENV) CGO_ENABLED=1 $(GO) list -race -test -export $(RACE_PACKAGES) >/dev/null
 
 .PHONY: race-actors
-race-actors: ## the actors, the event loops and the supervisor under the race detector
+race-actors: test-program ## the actors, the event loops and the supervisor under the race detector
 	$(call servers)
 	@scripts/install.sh gcc
-	$(BUILD_ENV) CGO_ENABLED=1 $(GO) test -race -count=1 -timeout 12m -vet=off -p 1 $(RACE_PACKAGES)
+	@export CGO_ENABLED=1; $(call in_turn,-race,$(RACE_PACKAGES))
+	@export CGO_ENABLED=1; $(GO_TEST) -race -p 1 -run '^Test$(TIMED)' $(filter $(RACE_PACKAGES:...=%),$(call packages_with,$(TIMED))) $(TALLY)
 
 .PHONY: check
 check: arch vet-tagged lint race ## arch, vet-tagged, lint, race

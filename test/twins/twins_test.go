@@ -69,13 +69,14 @@ func TestTwins(t *testing.T) {
 		return
 	}
 	quick := 90
+	withStandby := 200 // With so many scripts, checkShare judges the standby's share of the reads.
 	if testing.Short() {
-		quick = 12
+		quick, withStandby = 12, 20
 	}
 	for i, version := range []string{pgcluster.DefaultVersion, "18"} {
 		run(t, pgcluster.ForTest(t, version), uint64(i*quick), quick, func(uint64) bool { return false })
 	}
-	run(t, pgcluster.ForTest(t, pgcluster.DefaultVersion), 0, 20, func(uint64) bool { return true })
+	run(t, pgcluster.ForTest(t, pgcluster.DefaultVersion), 0, withStandby, func(uint64) bool { return true })
 }
 
 // seedsPerRound is how many seeds are sorted by their arms. More would save restarts, but a long run would come late to its last arm.
