@@ -41,9 +41,7 @@ func (l *lab) startPrometheus(ctx context.Context) {
 func (l *lab) listTargets() {
 	var addrs []string
 	for _, m := range l.members {
-		if !l.runsOldVersion(m.machine) {
-			addrs = append(addrs, m.HTTP)
-		}
+		addrs = append(addrs, m.HTTP)
 	}
 	next := l.targetsFile() + ".next"
 	try.To(os.WriteFile(next, try.Get(json.Marshal([]map[string]any{{"targets": addrs}})), 0o600))

@@ -39,7 +39,7 @@ func (l *lab) startBalancer(ctx context.Context) {
 		conf = httpLines.ReplaceAllString(conf, "")
 	} else {
 		for _, m := range l.machines {
-			conf += fmt.Sprintf("server port-%d %s port %d\n", m.port, m.addr(), m.httpPort)
+			conf += fmt.Sprintf("server %s %s port %d\n", m.host, m.addr(), m.httpPort)
 		}
 	}
 	for _, b := range l.bouncers {
@@ -55,10 +55,9 @@ func (l *lab) startBalancer(ctx context.Context) {
 func (l *lab) awaitBalancer(ctx context.Context) {
 	for _, on := range l.machines {
 		hasMember := slices.ContainsFunc(l.members, func(m *member) bool { return m.machine == on })
-		server := fmt.Sprint("port-", on.port)
-		await(ctx, "HAProxy has checked "+server, func() bool {
+		await(ctx, "HAProxy has checked "+on.host, func() bool {
 			log := program.ReadLog(filepath.Join(l.dir, "haproxy.log"))
-			isUsed := strings.LastIndex(log, server+" is UP") >= strings.LastIndex(log, server+" is DOWN")
+			isUsed := strings.LastIndex(log, on.host+" is UP") >= strings.LastIndex(log, on.host+" is DOWN")
 			return isUsed == hasMember
 		})
 	}

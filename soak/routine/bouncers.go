@@ -49,7 +49,7 @@ func (l *lab) startBouncers(ctx context.Context) {
 			Name:     fmt.Sprint("pgbouncer-", i+1),
 			Argv:     argv,
 			Dir:      l.dir, // They share one settings file, which each start writes anew.
-			Addr:     l.reserveAddr(),
+			Addr:     l.machines[i].addr(),
 			Server:   primary.Addr(),
 			Database: "*",
 			User:     appUser,

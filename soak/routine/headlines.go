@@ -2,7 +2,6 @@ package routine
 
 import (
 	"context"
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -26,9 +25,6 @@ func (l *lab) watchHeadlines(ctx context.Context) {
 	inARow := map[machine]int{}
 	for poll.For(ctx, time.Second) == nil {
 		for _, on := range l.machines {
-			if l.runsOldVersion(on) {
-				continue
-			}
 			headline := alarmingHeadline(ctx, on)
 			if tellsOfWait.MatchString(headline) {
 				inARow[on]++
@@ -45,7 +41,7 @@ func (l *lab) watchHeadlines(ctx context.Context) {
 
 // alarmingHeadline is empty unless the page calls for action. A member that is being stopped may say so.
 func alarmingHeadline(ctx context.Context, on machine) string {
-	page, _ := httpGet(ctx, fmt.Sprint("127.0.0.1:", on.httpPort), "/") // Most machines have no member.
+	page, _ := httpGet(ctx, on.httpAddr(), "/") // Most machines have no member.
 	if !strings.Contains(page, "What to do:") || strings.Contains(page, "This process is draining") {
 		return ""
 	}

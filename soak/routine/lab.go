@@ -2,14 +2,15 @@ package routine
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"fencepost/soak/ledger"
@@ -58,10 +59,6 @@ type lab struct {
 	balancer          string           // HAProxy's address
 	prometheus        string           // its address
 	alerted           []string         // the alerts that have been recorded
-
-	// oldHTTPPort is that of the member that runs the last release, or 0. It is not watched, because that version reports every restart
-	// as a missing member, and exits with 1 if a request arrives as it stops.
-	oldHTTPPort atomic.Int64
 
 	load          sync.WaitGroup
 	stopLoad      func()
@@ -152,7 +149,13 @@ func (l *lab) nextInTurn() int {
 }
 
 // issueCertificate writes a new certificate for the poolers, always into the same files.
-func (l *lab) issueCertificate() testcert.Pair { return l.ca.Issue("pooler", nil) }
+func (l *lab) issueCertificate() testcert.Pair {
+	return l.ca.Issue("pooler", func(c *x509.Certificate) {
+		for _, m := range l.machines {
+			c.IPAddresses = append(c.IPAddresses, net.ParseIP(m.host))
+		}
+	})
+}
 
 func (l *lab) passfile() string { return filepath.Join(l.dir, "pgpass") }
 

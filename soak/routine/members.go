@@ -15,25 +15,6 @@ import (
 	"fencepost/soak/rig/try"
 )
 
-// machine has the ports of one member. The balancer, the clients' lists and join name all machines, whether they are in use or not.
-type machine struct {
-	port, httpPort int
-	bind           string
-}
-
-func (m machine) addr() string { return fmt.Sprint("127.0.0.1:", m.port) }
-
-func (l *lab) reserveMachines() {
-	for range maxMembers {
-		l.machines = append(l.machines, machine{l.reservePort(), l.reservePort(), l.reserveAddr()})
-	}
-	l.vacant = slices.Clone(l.machines)
-}
-
-func (l *lab) runsOldVersion(on machine) bool { return l.oldHTTPPort.Load() == int64(on.httpPort) }
-
-func (l *lab) vacate(m *member) { l.vacant = append(l.vacant, m.machine) }
-
 // member is a machine with the process that serves it at present.
 type member struct {
 	*product.Fencepost
@@ -62,11 +43,13 @@ func (l *lab) addMembers(ctx context.Context, count int) {
 	for _, on := range l.vacant[:count] {
 		name := l.newName()
 		m := &member{machine: on, variables: map[string]any{
-			"MEMBER_NAME":  name,
-			"MEMBER_BIND":  on.bind,
-			"MEMBER_PORT":  on.port,
-			"MEMBER_HTTP":  fmt.Sprint("127.0.0.1:", on.httpPort),
-			"MEMBER_STATE": filepath.Join(l.dir, name+".state"),
+			"MEMBER_NAME":    name,
+			"MEMBER_BIND":    on.bind,
+			"MEMBER_HOST":    on.host,
+			"MEMBER_PORT":    on.port,
+			"MEMBER_SOCKETS": on.socketDir,
+			"MEMBER_HTTP":    on.httpAddr(),
+			"MEMBER_STATE":   filepath.Join(l.dir, name+".state"),
 		}}
 		l.lay(m, l.present)
 		l.members = append(l.members, m)
@@ -107,11 +90,8 @@ func (l *lab) lay(m *member, binary string) {
 	for name, value := range m.variables {
 		config.Env = append(config.Env, fmt.Sprintf("%s=%v", name, value))
 	}
-	l.oldHTTPPort.CompareAndSwap(int64(m.machine.httpPort), 0)
-	if binary == l.released { // It needs a numbered file of its own.
-		l.oldHTTPPort.Store(int64(m.machine.httpPort))
+	if binary == l.released { // It needs a file without the newer settings.
 		config.File = ""
-		config.Settings["fleet"]["peer_id"] = 1
 		removeUnknown(binary, config.Settings)
 	}
 	m.Fencepost = try.Get(product.Lay(config))

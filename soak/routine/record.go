@@ -48,7 +48,6 @@ type stage struct {
 	lostCancels   []error
 	members       int           // the most at one time
 	connections   int           // of pools and listeners: the most at one time at one server
-	hasOldMember  bool          // of the last release, which does not know the fleet's limit
 	pause         time.Duration // the longest for which a switchover had to keep writes waiting
 	logins        logins
 	pagesNotGreen []string
@@ -149,12 +148,6 @@ func (r *record) countConnections(n int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.current().connections = max(r.current().connections, n)
-}
-
-func (r *record) noteOldMember() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.current().hasOldMember = true
 }
 
 func (r *record) addPause(d time.Duration) {

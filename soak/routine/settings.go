@@ -40,7 +40,8 @@ func (l *lab) runInit(ctx context.Context) {
 		"proxy_protocol_networks": []string{balancerSource},
 		"drain_grace":             grace.String(),
 		"drain_linger":            l.linger.String(),
-		"unix_socket_dir":         l.dir, // This keeps the run apart from everything else on this machine.
+		"unix_socket_dir":         "env:MEMBER_SOCKETS",
+		"listen_addr":             "env:MEMBER_HOST",
 	}})
 	if l.options.Limit > 0 {
 		l.edit(product.Settings{"fleet": {"fleet_max_server_connections": l.options.Limit}})

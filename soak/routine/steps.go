@@ -85,16 +85,11 @@ func (l *lab) restart(ctx context.Context) {
 // between gives the old one clients of every pool.
 func (l *lab) upgrade(ctx context.Context) {
 	m := l.members[l.nextInTurn()]
-	l.record.noteOldMember()
 	l.restartMember(ctx, m, l.released)
 	l.restart(ctx)
 	l.finishStage(ctx)
 
-	// The last release cannot linger, and its drain drops advisory locks. So the operator suspends the jobs.
-	l.jobsMayRun.Lock()
-	defer l.jobsMayRun.Unlock()
-	l.beginStage("old stops", sparesNobody)
-	l.record.noteOldMember()
+	l.beginStage("old stops", sparesConfigured)
 	l.restartMember(ctx, m, l.present)
 }
 

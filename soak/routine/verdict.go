@@ -73,7 +73,7 @@ func (r *record) problemsWithLimit() (p figures.Problems) {
 	}
 	for _, s := range r.stages {
 		p.If(s.connections == 0, "%s: no connection was counted at any server", s.name)
-		p.If(s.connections > r.limit && !s.hasOldMember, "%s: a server had %d connections, more than the limit of %d", s.name, s.connections, r.limit)
+		p.If(s.connections > r.limit, "%s: a server had %d connections, more than the limit of %d", s.name, s.connections, r.limit)
 	}
 	return p
 }

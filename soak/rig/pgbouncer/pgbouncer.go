@@ -47,8 +47,8 @@ func (c Config) Write() (string, error) {
 	own, server := netip.MustParseAddrPort(c.Addr), netip.MustParseAddrPort(c.Server)
 	name, rest, _ := strings.Cut(c.Database, " ")
 	users, file := filepath.Join(c.Dir, "users.txt"), filepath.Join(c.Dir, "pgbouncer.ini")
-	ini := fmt.Sprintf("[databases]\n%s = host=%s port=%d %s\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = %d\nunix_socket_dir =\n"+
-		"auth_type = trust\nauth_file = %s\n%s", name, server.Addr(), server.Port(), rest, own.Port(), users, c.More)
+	ini := fmt.Sprintf("[databases]\n%s = host=%s port=%d %s\n[pgbouncer]\nlisten_addr = %s\nlisten_port = %d\nunix_socket_dir =\n"+
+		"auth_type = trust\nauth_file = %s\n%s", name, server.Addr(), server.Port(), rest, own.Addr(), own.Port(), users, c.More)
 	var passwords []byte
 	for _, user := range append([]string{c.User}, c.MoreUsers...) {
 		passwords = fmt.Appendf(passwords, "%q %q\n", user, c.Password)
