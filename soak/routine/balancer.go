@@ -63,21 +63,18 @@ func (l *lab) awaitBalancer(ctx context.Context) {
 	}
 }
 
-// route is one of the two ways in which clients reach the poolers.
+// route is a way in which clients reach the poolers.
 type route struct {
 	name  string
 	addrs []string
 }
 
-func (l *lab) routes() []route {
-	var addrs []string
-	if !l.options.PgBouncer {
-		for _, m := range l.machines {
-			addrs = append(addrs, m.addr())
-		}
+func (l *lab) routes() []route { return []route{{"HAProxy", []string{l.balancer}}, l.listOfHosts()} }
+
+func (l *lab) listOfHosts() route {
+	list := route{name: "list"}
+	for _, m := range l.machines {
+		list.addrs = append(list.addrs, m.addr())
 	}
-	for _, b := range l.bouncers {
-		addrs = append(addrs, b.Addr)
-	}
-	return []route{{"HAProxy", []string{l.balancer}}, {"list", addrs}}
+	return list
 }

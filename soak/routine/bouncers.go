@@ -13,9 +13,6 @@ import (
 	"fencepost/soak/rig/try"
 )
 
-// sessionDatabase is the main database in session mode, which PgBouncer needs for LISTEN and advisory locks.
-const sessionDatabase = "shop_session"
-
 const bouncerSettings = `auth_type = scram-sha-256
 pool_mode = transaction
 max_client_conn = 1000

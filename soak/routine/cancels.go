@@ -27,10 +27,12 @@ func (l *lab) runCancels(ctx context.Context, c *client, conn *pgx.Conn) error {
 		if err := l.cancelNap(ctx, c, conn.PgConn()); err != nil {
 			return err
 		}
+		l.record.beginGap(c)
 		// The status page would report a statement that never succeeds.
 		if _, err := conn.Exec(ctx, fmt.Sprintf(nap, 0)); err != nil {
 			return err
 		}
+		l.record.endGap(c)
 		for range turnsPerCancel {
 			c.turns.Add(1)
 			pause(ctx, workerPause)
@@ -45,6 +47,7 @@ func (l *lab) cancelNap(ctx context.Context, c *client, conn *pgconn.PgConn) err
 	defer l.cancelsMayRun.RUnlock()
 	ctx, cancel := uninterrupted(ctx)
 	defer cancel()
+	l.record.beginGap(c)
 	conn.Frontend().Send(&pgproto3.Query{String: fmt.Sprintf(nap, napSeconds)})
 	if err := conn.Frontend().Flush(); err != nil {
 		return err
@@ -52,15 +55,16 @@ func (l *lab) cancelNap(ctx context.Context, c *client, conn *pgconn.PgConn) err
 	if err := receiveUntil[*pgproto3.NoticeResponse](ctx, conn); err != nil {
 		return err
 	}
+	l.record.endGap(c)
 	sendErr := new(raw.Meter).Cancel(ctx, l.balancer, conn.PID(), conn.SecretKey())
 	err := receiveUntil[*pgproto3.CommandComplete](ctx, conn)
 	switch answer := raw.ServerError(err); {
 	case err == nil:
 		l.record.addLostCancel(errors.Join(fmt.Errorf("a cancel of %s did not arrive", c), sendErr))
 	case answer != nil && answer.Code == queryCanceled:
-		l.record.addRequest(c, 0, nil)
+		l.record.addRequest(c, nil)
 	default:
-		l.record.addRequest(c, 0, err)
+		l.record.addRequest(c, err)
 		return err
 	}
 	return receiveUntil[*pgproto3.ReadyForQuery](ctx, conn)

@@ -14,9 +14,9 @@ import (
 
 // This file reads the status pages all through the run, as an operator would whom the balancer sends to any member.
 
-// briefWaitReadings is how often in a row a page may tell of waiting clients. A step may delay a checkout by maxCheckout, the page
+// briefWaitReadings is how often in a row a page may tell of waiting clients. A step may delay a client by maxGap, the page
 // rightly says so meanwhile, and other members repeat it for two more seconds.
-const briefWaitReadings = 4
+const briefWaitReadings = int(maxGap/time.Second) + 2
 
 var tellsOfWait = regexp.MustCompile(`Clients of database \S+ (wait|are queued)`)
 

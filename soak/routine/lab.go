@@ -13,7 +13,6 @@ import (
 	"sync"
 	"time"
 
-	"fencepost/soak/ledger"
 	"fencepost/soak/rig/fetch"
 	"fencepost/soak/rig/figures"
 	"fencepost/soak/rig/pgcluster"
@@ -47,35 +46,38 @@ type lab struct {
 	ca       *testcert.Authority
 	password string // of appUser
 
-	present, released string // Fencepost's programs
-	linger            time.Duration
-	settings          product.Settings // of the fleet's one file
-	machines          []machine        // all on which a member may run
-	vacant            []machine        // those without a member, the longest vacant first
-	named             int              // how many names of members have been given out
-	members           []*member        // the oldest first; none in the arm with PgBouncer
-	bouncers          []*bouncer       // only in that arm
-	replaced          int              // how many turns nextInTurn has given out
-	balancer          string           // HAProxy's address
-	prometheus        string           // its address
-	alerted           []string         // the alerts that have been recorded
+	present, released    string // Fencepost's programs
+	linger, drainTimeout time.Duration
+	settings             product.Settings // of the fleet's one file
+	machines             []machine        // all on which a member may run
+	vacant               []machine        // those without a member, the longest vacant first
+	named                int              // how many names of members have been given out
+	members              []*member        // the oldest first; none in the arm with PgBouncer
+	bouncers             []*bouncer       // only in that arm
+	replaced             int              // how many turns nextInTurn has given out
+	balancer             string           // HAProxy's address
+	prometheus           string           // its address
+	alerted              []string         // the alerts that have been recorded
 
 	load          sync.WaitGroup
 	stopLoad      func()
-	news          *channel
+	direct        *directClient
+	leader        *client
+	stopLeader    func()
 	jobsMayRun    sync.RWMutex // Each job holds it for reading while it wants or has the advisory lock.
 	cancelsMayRun sync.RWMutex // It is held for reading during each statement that is cancelled.
 	failedOverAt  time.Time    // when the clients had got over the last failover
-	bystanders    *client      // nil before the first kill
+	bystanders    []*client    // none before the first kill
 }
 
 func newLab(o Options) *lab {
 	return &lab{
-		options:  o,
-		random:   rand.New(rand.NewPCG(o.Seed, 0)),
-		began:    time.Now(),
-		record:   &record{limit: o.Limit, book: ledger.NewBook(), found: ledger.Found{}},
-		stopLoad: func() {},
+		options:    o,
+		random:     rand.New(rand.NewPCG(o.Seed, 0)),
+		began:      time.Now(),
+		record:     newRecord(o),
+		stopLoad:   func() {},
+		stopLeader: func() {},
 	}
 }
 
@@ -106,7 +108,7 @@ func (l *lab) start(ctx context.Context) {
 		l.startPrometheus(ctx)
 		l.addMembers(ctx, fleetSize)
 	}
-	l.say("seed %d, grace %v, linger %v, lifetime %v", l.options.Seed, grace, l.linger, l.lifetime())
+	l.say("seed %d, grace %v, linger %v, drain_timeout %v, lifetime %v", l.options.Seed, grace, l.linger, l.drainTimeout, l.lifetime())
 }
 
 func (l *lab) atClose(cleanup func() error) { l.cleanups = append(l.cleanups, cleanup) }
@@ -150,7 +152,7 @@ func (l *lab) nextInTurn() int {
 
 // issueCertificate writes a new certificate for the poolers, always into the same files.
 func (l *lab) issueCertificate() testcert.Pair {
-	return l.ca.Issue("pooler", func(c *x509.Certificate) {
+	return l.ca.Issue(pools.FleetName, func(c *x509.Certificate) {
 		for _, m := range l.machines {
 			c.IPAddresses = append(c.IPAddresses, net.ParseIP(m.host))
 		}

@@ -18,9 +18,12 @@ import (
 // member is a machine with the process that serves it at present.
 type member struct {
 	*product.Fencepost
-	machine   machine
-	variables map[string]any // the values of the file's "env:" settings
+	machine      machine
+	variables    map[string]any   // the values of the file's "env:" settings
+	loneSettings product.Settings // of a process without a fleet; otherwise nil
 }
+
+func (m *member) isLone() bool { return m.loneSettings != nil }
 
 func (m *member) openConsole() *product.Console {
 	return &product.Console{Addr: m.Addr, User: adminUser, Password: adminPassword, SSLMode: "require"}
@@ -39,7 +42,7 @@ func (l *lab) newName() string {
 
 // addMembers starts new members at once, each with a new name and without a state file.
 func (l *lab) addMembers(ctx context.Context, count int) {
-	var processes []*product.Fencepost
+	var added []*member
 	for _, on := range l.vacant[:count] {
 		name := l.newName()
 		m := &member{machine: on, variables: map[string]any{
@@ -51,24 +54,30 @@ func (l *lab) addMembers(ctx context.Context, count int) {
 			"MEMBER_HTTP":    on.httpAddr(),
 			"MEMBER_STATE":   filepath.Join(l.dir, name+".state"),
 		}}
-		l.lay(m, l.present)
-		l.members = append(l.members, m)
-		processes = append(processes, m.Fencepost)
+		added = append(added, m)
 	}
 	l.vacant = l.vacant[count:]
-	l.record.countMembers(len(l.members))
-	try.To(product.StartAll(ctx, processes))
+	l.startMembers(ctx, added)
 	l.awaitFleet(ctx)
 	l.awaitBalancer(ctx)
 }
 
+// startMembers starts them at once, and returns when they listen.
+func (l *lab) startMembers(ctx context.Context, starting []*member) {
+	var processes []*product.Fencepost
+	for _, m := range starting {
+		l.lay(m, l.present)
+		processes = append(processes, m.Fencepost)
+	}
+	l.members = append(l.members, starting...)
+	l.record.countMembers(len(l.members))
+	try.To(product.StartAll(ctx, processes))
+}
+
 // removeMembers stops members at once, and for good.
 func (l *lab) removeMembers(ctx context.Context, leaving ...*member) {
+	l.stop(ctx, l.longestStop(), leaving...)
 	for _, m := range leaving {
-		try.To(m.Signal(syscall.SIGTERM))
-	}
-	for _, m := range leaving {
-		l.awaitExit(ctx, m.Fencepost)
 		l.vacate(m)
 	}
 	l.members = slices.DeleteFunc(l.members, func(m *member) bool { return slices.Contains(leaving, m) })
@@ -90,6 +99,9 @@ func (l *lab) lay(m *member, binary string) {
 	for name, value := range m.variables {
 		config.Env = append(config.Env, fmt.Sprintf("%s=%v", name, value))
 	}
+	if m.isLone() {
+		config.File = ""
+	}
 	if binary == l.released { // It needs a file without the newer settings.
 		config.File = ""
 		removeUnknown(binary, config.Settings)
@@ -99,11 +111,24 @@ func (l *lab) lay(m *member, binary string) {
 }
 
 func (l *lab) restartMember(ctx context.Context, m *member, binary string) {
-	try.To(m.Signal(syscall.SIGTERM))
-	l.awaitExit(ctx, m.Fencepost)
+	l.stop(ctx, l.longestStop(), m)
 	l.lay(m, binary)
 	try.To(m.Start(ctx))
 	l.awaitFleet(ctx)
+}
+
+// longestStop is how long a member waits for the leader while other members are ready.
+func (l *lab) longestStop() time.Duration { return grace + l.linger + l.drainTimeout }
+
+// stop sends SIGTERM to members at once, and waits until they have exited. Advisory locks must last for locksLast.
+func (l *lab) stop(ctx context.Context, locksLast time.Duration, stopping ...*member) {
+	l.record.noteLockDeadline(time.Now().Add(locksLast))
+	for _, m := range stopping {
+		try.To(m.Signal(syscall.SIGTERM))
+	}
+	for _, m := range stopping {
+		l.awaitExit(ctx, m.Fencepost)
+	}
 }
 
 // awaitExit waits for a process that has begun to shut down. It must exit with 0.
@@ -111,7 +136,7 @@ func (l *lab) awaitExit(ctx context.Context, f *product.Fencepost) {
 	select {
 	case <-f.Process().Done():
 		try.To(f.Stop())
-	case <-time.After(grace + l.linger + patience):
+	case <-time.After(l.longestStop() + patience):
 		try.To(fmt.Errorf("%s does not exit", f.Name))
 	case <-ctx.Done():
 		try.To(ctx.Err())
@@ -126,6 +151,9 @@ func (l *lab) awaitFleet(ctx context.Context) {
 			try.To(m.Process().Alive())
 			if _, err := m.Get(ctx, "/readyz"); err != nil {
 				return false
+			}
+			if m.isLone() {
+				return true
 			}
 			rows := try.Get(m.console(ctx, "SHOW FLEET"))
 			alive := slices.DeleteFunc(rows, func(r product.Row) bool { return r["state"] != "alive" })

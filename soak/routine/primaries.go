@@ -14,11 +14,14 @@ import (
 
 // This file has the steps that change the primary.
 
+// switchOverAndBack stops the leader meanwhile. SWITCHOVER would wait for its lock, and WITH FORCE would take the jobs' locks too.
 func (l *lab) switchOverAndBack(ctx context.Context) {
+	l.stopLeader()
 	first := l.cluster.Primary()
 	l.switchOver(ctx, l.anyStandby())
 	l.awaitTurns(ctx)
 	l.switchOver(ctx, first)
+	l.startLeader(ctx)
 }
 
 // switchOver follows "A planned switchover" in docs/fleet.md. The listeners stay connected, and the jobs go on.
@@ -26,13 +29,12 @@ func (l *lab) switchOver(ctx context.Context, next *pgcluster.Node) {
 	old := l.cluster.Primary()
 	console := l.members[l.random.IntN(len(l.members))].openConsole()
 	defer console.Close()
-	began := time.Now()
+	longestWork := max(jobTurns*workerPause, l.options.ReportTime)
+	l.record.pauseUntil(time.Now().Add(longestWork))
 	console.OnNotice = func(_ *pgconn.PgConn, notice *pgconn.Notice) {
 		if strings.Contains(notice.Message, "are paused at every member") {
-			waitForJob := min(time.Since(began), jobTurns*workerPause)
-			stopped := time.Now()
 			l.replacePrimary(ctx, old, next)
-			l.record.addPause(waitForJob + time.Since(stopped))
+			l.record.pauseUntil(time.Now())
 		}
 	}
 	rows := try.Get(console.Run(ctx, "SWITCHOVER main"))
@@ -66,16 +68,14 @@ func (l *lab) replacePrimaryBetweenJobs(ctx context.Context, old, next *pgcluste
 
 // replacePrimary stops the old one cleanly, because asynchronous replication would lose acknowledged writes in a crash.
 func (l *lab) replacePrimary(ctx context.Context, old, next *pgcluster.Node) {
-	l.news.mu.Lock()
-	defer l.news.mu.Unlock()
 	try.To(l.cluster.CatchUp(ctx))
-	try.To(old.Stop(ctx, pgcluster.Fast))
-	try.To(next.Promote(ctx))
+	l.direct.moveTo(ctx, next, func() {
+		try.To(old.Stop(ctx, pgcluster.Fast))
+		try.To(next.Promote(ctx))
+	})
 	for _, n := range l.cluster.Standbys() {
 		if n != old {
 			try.To(n.Follow(ctx, next))
 		}
 	}
-	pgcluster.HangUp(l.news.conn)
-	l.news.conn = try.Get(next.Connect(ctx, mainDatabase))
 }

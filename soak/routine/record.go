@@ -16,9 +16,11 @@ type client struct {
 	number      int // in the ledger
 	name        string
 	route       route
-	configured  bool         // false for a pool with its defaults
-	isBystander bool         // it runs only while a member is killed, and does not use that member
-	turns       atomic.Int64 // grows as long as it does not hang
+	configured  bool          // false for a pool with its defaults
+	isBystander bool          // it runs only while a member is killed, and does not use that member
+	isStopped   bool          // by the operator, whose goroutine alone uses this field
+	ownTime     time.Duration // how long one of its requests takes by itself, which is no part of a gap
+	turns       atomic.Int64  // grows as long as it does not hang
 }
 
 func (c *client) title() string {
@@ -32,9 +34,10 @@ func (c *client) String() string { return c.title() + " by " + c.route.name }
 
 // tally is what one client saw in one stage.
 type tally struct {
-	requests        int
-	failures        []string
-	longestCheckout time.Duration
+	requests   int
+	failures   []string // against the promise
+	excused    []string // the other failures
+	longestGap time.Duration
 }
 
 // stage is a step, or a part of one that has a promise of its own. A request counts for the stage in which it ends.
@@ -46,9 +49,10 @@ type stage struct {
 	tallies       map[*client]tally
 	sharedLocks   int // how often a job got the lock while another was at work
 	lostCancels   []error
-	members       int           // the most at one time
-	connections   int           // of pools and listeners: the most at one time at one server
-	pause         time.Duration // the longest for which a switchover had to keep writes waiting
+	members       int         // the most at one time
+	connections   int         // of pools and listeners: the most at one time at one server
+	exitsFrom     time.Time   // from when on the last process may end its sessions; zero if some process stays
+	lockDeadlines []time.Time // at which the stopping processes no longer wait for advisory locks
 	logins        logins
 	pagesNotGreen []string
 	alerts        []string
@@ -66,15 +70,28 @@ type subscription struct {
 type record struct {
 	clients       []*client // only for the operator's goroutine
 	limit         int       // fleet_max_server_connections; 0: none
+	judgesGaps    bool
 	book          *ledger.Book
 	found         ledger.Found
 	subscriptions figures.List[subscription]
 	troubles      figures.List[error]
 
-	mu          sync.Mutex // guards the rest, and the contents of the stages
-	stages      []*stage
-	lockHolders int
-	logins      logins // at the end of the last stage
+	mu             sync.Mutex // guards the rest, and the contents of the stages
+	stages         []*stage
+	gaps           gaps
+	allAreStopping bool
+	lockHolders    int
+	logins         logins // at the end of the last stage
+}
+
+func newRecord(o Options) *record {
+	return &record{
+		limit:      o.Limit,
+		judgesGaps: !o.PgBouncer,
+		book:       ledger.NewBook(),
+		found:      ledger.Found{},
+		gaps:       gaps{lengths: map[*client]time.Duration{}},
+	}
 }
 
 func (r *record) addClient(name string, by route, configured bool) *client {
@@ -106,19 +123,29 @@ func (r *record) finish(pagesNotGreen []string, total logins) string {
 	return s.summary()
 }
 
-func (r *record) addRequest(c *client, checkout time.Duration, err error) {
+func (r *record) addRequest(c *client, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.current().addRequest(c, checkout, err)
+	r.current().addRequest(c, err)
 }
 
-func (s *stage) addRequest(c *client, checkout time.Duration, err error) {
+func (s *stage) addRequest(c *client, err error) {
 	t := s.tallies[c]
 	t.requests++
-	t.longestCheckout = max(t.longestCheckout, checkout)
+	s.tallies[c] = t
 	if err != nil {
-		message := strings.Join(strings.Fields(err.Error()), " ")
-		t.failures = append(t.failures, fmt.Sprintf("%s %s", time.Now().UTC().Format("15:04:05.000"), message))
+		s.addFailure(c, err, !s.promise.covers(c) || s.lastProcessMayExit())
+	}
+}
+
+func (s *stage) addFailure(c *client, err error, isExcused bool) {
+	message := strings.Join(strings.Fields(err.Error()), " ")
+	failure := fmt.Sprintf("%s %s", time.Now().UTC().Format("15:04:05.000"), message)
+	t := s.tallies[c]
+	if isExcused {
+		t.excused = append(t.excused, failure)
+	} else {
+		t.failures = append(t.failures, failure)
 	}
 	s.tallies[c] = t
 }
@@ -128,14 +155,17 @@ func (r *record) addDisconnect(c *client, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.current().promise.keepsSessionOf(c) {
-		r.current().addRequest(c, 0, err)
+		r.current().addRequest(c, err)
 	}
 }
 
 func (r *record) addLostCancel(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.current().lostCancels = append(r.current().lostCancels, err)
+	s := r.current()
+	if !s.lastProcessMayExit() {
+		s.lostCancels = append(s.lostCancels, err)
+	}
 }
 
 func (r *record) countMembers(n int) {
@@ -150,23 +180,53 @@ func (r *record) countConnections(n int) {
 	r.current().connections = max(r.current().connections, n)
 }
 
-func (r *record) addPause(d time.Duration) {
+// noteLockDeadline says until when the processes that are being stopped must wait for the holders of advisory locks.
+func (r *record) noteLockDeadline(at time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.current().pause = max(r.current().pause, d)
+	r.current().lockDeadlines = append(r.current().lockDeadlines, at)
 }
 
-func (r *record) lockTaken() {
+// noteAllStop says that every process is being stopped, and until when they must serve all clients nonetheless.
+func (r *record) noteAllStop(exitsFrom time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.lockHolders++
-	if r.lockHolders > 1 {
+	r.allAreStopping = true
+	r.current().exitsFrom = exitsFrom
+}
+
+// noteAllStarted ends what noteAllStop has begun.
+func (r *record) noteAllStarted() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.allAreStopping = false
+}
+
+// takeLock records that a job has got its lock. The job calls release when its work is done. The lock is not safe if all processes
+// are stopping already, because they wait only for the holders that they had at the signal.
+func (r *record) takeLock() (release func(), isSafe bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.lockHolders > 0 {
 		r.current().sharedLocks++
 	}
+	if r.allAreStopping {
+		return func() {}, false
+	}
+	r.lockHolders++
+	return r.releaseLock, true
 }
 
-func (r *record) lockReleased() {
+func (r *record) releaseLock() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.lockHolders--
+}
+
+// addLostLock records that a session has lost the advisory lock that it had held since a time.
+func (r *record) addLostLock(c *client, since time.Time, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s := r.current()
+	s.addFailure(c, fmt.Errorf("lost its lock: %w", err), !s.promise.covers(c) || s.hasPassedLockDeadline(since))
 }

@@ -4,24 +4,24 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"fencepost/soak/rig/figures"
 )
 
 func (s *stage) summary() string {
-	var requests, failed, forbidden int
-	var longestCheckout time.Duration
-	for c, t := range s.tallies {
-		longestCheckout = max(longestCheckout, t.longestCheckout)
-		requests += t.requests
-		failed += len(t.failures)
-		if s.promise.covers(c) {
-			forbidden += len(t.failures)
-		}
+	var sum tally
+	for _, t := range s.tallies {
+		sum.add(t)
 	}
-	return fmt.Sprintf("%s: %d requests, %d failed, %d of them against the promise; longest checkout %d ms",
-		s.name, requests, failed, forbidden, longestCheckout.Milliseconds())
+	return fmt.Sprintf("%s: %d requests, %d failed, %d of them against the promise; longest gap %d ms",
+		s.name, sum.requests, len(sum.failures)+len(sum.excused), len(sum.failures), sum.longestGap.Milliseconds())
+}
+
+func (t *tally) add(other tally) {
+	t.requests += other.requests
+	t.failures = append(t.failures, other.failures...)
+	t.excused = append(t.excused, other.excused...)
+	t.longestGap = max(t.longestGap, other.longestGap)
 }
 
 // report has a table with a row for each client, and a column for each kind of stage.
@@ -40,10 +40,13 @@ func (r *record) report() string {
 		connections[s.name] = max(connections[s.name], s.connections)
 		sharedLocks += s.sharedLocks
 	}
-	table := figures.Table{Head: append([]string{"client", "by", "requests", "checkout ms"}, kinds...), FirstNumber: 2}
+	table := figures.Table{Head: append([]string{"client", "by", "requests", "gap ms"}, kinds...), FirstNumber: 2}
 	for _, c := range r.clients {
 		table.Add(r.row(c, kinds)...)
 	}
+	gaps, sleepersGaps := r.longestGaps()
+	table.Add(countsRow("longest gap, ms", gaps, kinds)...)
+	table.Add(countsRow("the same of a pool that sleeps", sleepersGaps, kinds)...)
 	table.Add(countsRow("server logins: catalogs", catalogLogins, kinds)...)
 	table.Add(countsRow("server logins: other", otherLogins, kinds)...)
 	table.Add(countsRow("most connections at a server", connections, kinds)...)
@@ -53,27 +56,50 @@ func (r *record) report() string {
 			acknowledged, unknown, len(r.book.Faults(r.found)), sharedLocks)
 }
 
-func (r *record) row(c *client, kinds []string) []any {
-	var requests int
-	var longestCheckout time.Duration
-	failed := map[string]int{}
-	covered := map[string]bool{}
+// longestGaps returns milliseconds by the kind of stage. Clients with a higher limit count apart, because they would hide the others.
+func (r *record) longestGaps() (usual, ofSleepers map[string]int) {
+	usual = map[string]int{}
+	ofSleepers = map[string]int{}
 	for _, s := range r.stages {
-		t := s.tallies[c]
-		requests += t.requests
-		longestCheckout = max(longestCheckout, t.longestCheckout)
-		failed[s.name] += len(t.failures)
-		covered[s.name] = s.promise.covers(c)
-	}
-	row := []any{c.title(), c.route.name, requests, longestCheckout.Milliseconds()}
-	for _, kind := range kinds {
-		if covered[kind] {
-			row = append(row, failed[kind])
-		} else {
-			row = append(row, fmt.Sprintf("(%d)", failed[kind]))
+		for c, t := range s.tallies {
+			longest := usual
+			if s.gapLimit(c) > maxGap {
+				longest = ofSleepers
+			}
+			longest[s.name] = max(longest[s.name], int(t.longestGap.Milliseconds()))
 		}
 	}
+	return usual, ofSleepers
+}
+
+// sum is what a client saw in all stages of these kinds.
+func (r *record) sum(c *client, kinds ...string) (sum tally) {
+	for _, s := range r.stages {
+		if slices.Contains(kinds, s.name) {
+			sum.add(s.tallies[c])
+		}
+	}
+	return sum
+}
+
+func (r *record) row(c *client, kinds []string) []any {
+	total := r.sum(c, kinds...)
+	row := []any{c.title(), c.route.name, total.requests, total.longestGap.Milliseconds()}
+	for _, kind := range kinds {
+		row = append(row, failuresCell(r.sum(c, kind)))
+	}
 	return row
+}
+
+func failuresCell(t tally) string {
+	switch {
+	case len(t.excused) == 0:
+		return fmt.Sprint(len(t.failures))
+	case len(t.failures) == 0:
+		return fmt.Sprintf("(%d)", len(t.excused))
+	default:
+		return fmt.Sprintf("%d (%d)", len(t.failures), len(t.excused))
+	}
 }
 
 func countsRow(title string, counts map[string]int, kinds []string) []any {
@@ -89,7 +115,7 @@ func (r *record) listFailures() string {
 	var text strings.Builder
 	for _, s := range r.stages {
 		for _, c := range r.clients {
-			for _, failure := range s.tallies[c].failures {
+			for _, failure := range slices.Concat(s.tallies[c].failures, s.tallies[c].excused) {
 				fmt.Fprintf(&text, "%s: %s: %s\n", s.name, c, failure)
 			}
 		}

@@ -24,6 +24,8 @@ type Options struct {
 	GrowTo        int           // how many members the step grow reaches
 	Seed          uint64        // of the order of the steps, and of the requests
 	WorkTime      time.Duration // how long a request holds its connection before its first statement
+	ReportTime    time.Duration // how long the statement of a report runs
+	DrainTimeout  time.Duration // drain_timeout; 0: what init writes
 	Linger        time.Duration // drain_linger; 0: what init writes
 	Limit         int           // fleet_max_server_connections; 0: none, as always with PgBouncer
 	Binary        string        // Fencepost's program; "": built from this module
@@ -35,8 +37,8 @@ type Options struct {
 // DefaultOptions do each kind of step once.
 func DefaultOptions() Options {
 	return Options{
-		Steps: stepNames(), FailoverEvery: 4, GrowTo: maxMembers, Seed: 1, Linger: 12 * time.Second, Limit: 80,
-		WorkTime: defaultWorkTime, OutDir: "out/routine", Out: io.Discard,
+		Steps: stepNames(), FailoverEvery: 4, GrowTo: maxMembers, Seed: 1, Linger: 12 * time.Second, Limit: 100,
+		WorkTime: defaultWorkTime, ReportTime: 3 * time.Second, DrainTimeout: 8 * time.Second, OutDir: "out/routine", Out: io.Discard,
 	}
 }
 
@@ -45,6 +47,7 @@ func (o Options) check() error {
 	wrong.If(len(o.Steps) == 0, "-steps is empty")
 	wrong.If(o.Count < 0 || o.FailoverEvery < 0 || o.Linger < 0, "-count, -failover-every and -linger must not be negative")
 	wrong.If(o.Limit < 0 || o.WorkTime < 0, "-limit and -work-time must not be negative")
+	wrong.If(o.ReportTime < 0 || o.DrainTimeout < 0, "-report-time and -drain-timeout must not be negative")
 	wrong.If(o.GrowTo <= fleetSize || o.GrowTo > maxMembers, "-grow-to must be from %d to %d", fleetSize+1, maxMembers)
 	for _, name := range o.Steps {
 		wrong.Unless(slices.Contains(stepNames(), name), "there is no step %q; the steps are %v", name, stepNames())

@@ -67,15 +67,16 @@ func (l *lab) killBetweenJobs(m *member) {
 
 // startBystanders gives each member an application that uses only that member. Any other application may have a connection to the victim.
 func (l *lab) startBystanders(ctx context.Context) (stop func()) {
-	if l.bystanders == nil {
-		l.bystanders = l.record.addClient("bystanders", route{name: "one member"}, false)
-		l.bystanders.isBystander = true
-	}
 	var all []*application
-	for _, m := range l.members {
-		l.bystanders.route.addrs = []string{m.Addr}
-		a := &application{client: l.bystanders, actions: allActions, places: []int{0}}
-		l.openPools(ctx, a, pools.Pgxpool, "")
+	for i, m := range l.members {
+		if i == len(l.bystanders) {
+			c := l.record.addClient(fmt.Sprint("bystander ", i+1), route{name: "one member"}, false)
+			c.isBystander = true
+			l.bystanders = append(l.bystanders, c)
+		}
+		a := l.newApplication(l.bystanders[i], pools.Pgxpool)
+		a.route.addrs = []string{m.Addr}
+		l.openPools(a)
 		all = append(all, a)
 	}
 	ctx, cancel := context.WithCancel(ctx)

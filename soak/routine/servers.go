@@ -15,7 +15,9 @@ import (
 
 const (
 	mainDatabase = "shop"
-	tenants      = 20
+	// sessionDatabase is the poolers' name for the main database in session mode.
+	sessionDatabase = "shop_session"
+	tenants         = 20
 )
 
 // databases returns the main database and then those of the tenants. The index is the place in the ledger.

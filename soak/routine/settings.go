@@ -30,22 +30,46 @@ func (l *lab) runInit(ctx context.Context) {
 	for _, m := range l.machines {
 		binds = append(binds, m.bind)
 	}
-	certificate := l.issueCertificate()
-	l.settings = try.Get(product.Init(ctx, l.present, l.settingsFile(),
-		"--hosts", strings.Join(l.hosts(), ","), "--join", strings.Join(binds, ","), "--fleet-size", fmt.Sprint(fleetSize),
-		"--user", appUser, "--password", l.password, "--admin", adminUser, "--admin-password", adminPassword,
-		"--tls-cert", certificate.Cert, "--tls-key", certificate.Key))
+	l.settings = l.firstSettings(ctx, l.settingsFile(), "--join", strings.Join(binds, ","), "--fleet-size", fmt.Sprint(fleetSize))
 	l.linger = cmp.Or(l.options.Linger, duration(l.settings, "drain_linger"))
+	l.drainTimeout = duration(l.settings, "drain_timeout")
 	l.edit(product.Settings{"fencepost": {
-		"proxy_protocol_networks": []string{balancerSource},
-		"drain_grace":             grace.String(),
-		"drain_linger":            l.linger.String(),
-		"unix_socket_dir":         "env:MEMBER_SOCKETS",
-		"listen_addr":             "env:MEMBER_HOST",
+		"drain_grace":     grace.String(),
+		"drain_linger":    l.linger.String(),
+		"listen_addr":     "env:MEMBER_HOST",
+		"unix_socket_dir": "env:MEMBER_SOCKETS",
 	}})
 	if l.options.Limit > 0 {
 		l.edit(product.Settings{"fleet": {"fleet_max_server_connections": l.options.Limit}})
 	}
+}
+
+// loneSettings are those that init writes for a process without a fleet.
+func (l *lab) loneSettings(ctx context.Context, name string, on machine) product.Settings {
+	settings := l.firstSettings(ctx, filepath.Join(l.dir, name+".toml"), "--listen", on.host, "--port", fmt.Sprint(on.port))
+	settings["fencepost"]["admin_http"] = on.httpAddr()
+	settings["fencepost"]["unix_socket_dir"] = on.socketDir
+	settings["fencepost"]["max_server_connections"] = l.options.Limit
+	return settings
+}
+
+// firstSettings has init write a file. It returns those settings with the edits that every process of this run needs.
+func (l *lab) firstSettings(ctx context.Context, file string, flags ...string) product.Settings {
+	certificate := l.issueCertificate()
+	flags = append(flags, "--hosts", strings.Join(l.hosts(), ","), "--tls-cert", certificate.Cert, "--tls-key", certificate.Key,
+		"--user", appUser, "--password", l.password, "--admin", adminUser, "--admin-password", adminPassword)
+	settings := try.Get(product.Init(ctx, l.present, file, flags...))
+	settings["fencepost"]["proxy_protocol_networks"] = []string{balancerSource}
+	if l.options.DrainTimeout > 0 {
+		settings["fencepost"]["drain_timeout"] = l.options.DrainTimeout.String()
+	}
+	settings["databases"][sessionDatabase] = product.Section{
+		"shard":                         "main",
+		"dbname":                        mainDatabase,
+		"pool_mode":                     "session",
+		"failover_replay_session_state": true, // Otherwise SWITCHOVER would wait for these sessions.
+	}
+	return settings
 }
 
 // duration returns a setting of [fencepost], or 0 if it is not set.
@@ -62,6 +86,9 @@ func (l *lab) lifetime() time.Duration {
 // settingsOf returns a copy of the settings with a member's values in place of the variables.
 func (l *lab) settingsOf(m *member) product.Settings {
 	text := l.settings.Text()
+	if m.isLone() {
+		text = m.loneSettings.Text()
+	}
 	for name, value := range m.variables {
 		text = strings.ReplaceAll(text, `"env:`+name+`"`, fmt.Sprintf("%#v", value))
 	}

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	mathrand "math/rand/v2"
 	"slices"
-	"syscall"
 	"time"
 
 	"fencepost/soak/rig/pgcluster"
@@ -26,6 +25,8 @@ type step struct {
 
 var steps = []step{
 	{"restart", sparesConfigured, (*lab).restart},
+	{"restart-all", sparesAll, (*lab).restartAll},
+	{"lone", sparesAll, (*lab).restartLone},
 	{"upgrade", sparesConfigured, (*lab).upgrade},
 	{"takeover", sparesConfigured, (*lab).takeOver},
 	{"hosts", sparesAll, (*lab).changeHosts},
@@ -89,7 +90,7 @@ func (l *lab) upgrade(ctx context.Context) {
 	l.restart(ctx)
 	l.finishStage(ctx)
 
-	l.beginStage("old stops", sparesConfigured)
+	l.beginStage("old stops", sparesAsLastRelease)
 	l.restartMember(ctx, m, l.present)
 }
 
@@ -101,7 +102,7 @@ func (l *lab) takeOver(ctx context.Context) {
 	l.awaitNewConnections(ctx)
 
 	m := l.members[len(l.members)-1]
-	old := m.Fencepost
+	old := *m
 	m.variables["MEMBER_NAME"] = l.newName()
 	m.variables["MEMBER_BIND"] = l.reserveAddr()
 	l.lay(m, l.present)
@@ -111,8 +112,7 @@ func (l *lab) takeOver(ctx context.Context) {
 		try.To(m.Process().Alive())
 		return len(m.Lines(began, `"message":"listening"`)) > 0
 	})
-	try.To(old.Signal(syscall.SIGTERM))
-	l.awaitExit(ctx, old)
+	l.stop(ctx, l.longestStop(), &old)
 	l.awaitFleet(ctx)
 	l.removeMembers(ctx, m)
 	l.edit(product.Settings{"fencepost": {"so_reuseport": false}})

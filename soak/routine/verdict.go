@@ -7,34 +7,7 @@ import (
 	"fencepost/soak/rig/figures"
 )
 
-// promise says which clients must have no failed request and no slow checkout in a stage. All other checks apply to every stage.
-type promise int
-
 const (
-	sparesAll             promise = iota
-	sparesAllButListeners         // They must reconnect, and that must succeed.
-	sparesConfigured
-	sparesNobody
-)
-
-func (p promise) covers(c *client) bool {
-	switch p {
-	case sparesConfigured:
-		return c.configured
-	case sparesNobody:
-		return c.isBystander
-	default:
-		return true
-	}
-}
-
-// keepsSessionOf reports whether a worker must stay connected.
-func (p promise) keepsSessionOf(c *client) bool {
-	return p == sparesAll || p == sparesAllButListeners && c.name != listenerName
-}
-
-const (
-	maxCheckout = 2 * time.Second
 	// maxLoginsPerPool is for one stage. It is enough for a member to start from nothing.
 	maxLoginsPerPool = 4
 	// catalogPeriod is how often a member logs in to check a catalog: twice in the default catalog_interval.
@@ -53,7 +26,7 @@ func (r *record) problems() (p figures.Problems) {
 		p.If(missed, "%s did not get notification %d in its turn, although it was connected", s.client, n)
 	}
 	for _, s := range r.stages {
-		for _, problem := range s.problems(r.clients) {
+		for _, problem := range r.problemsOf(s) {
 			p = append(p, s.name+": "+problem)
 		}
 	}
@@ -64,7 +37,7 @@ func (r *record) problems() (p figures.Problems) {
 func (r *record) problemsOfStage() figures.Problems {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.current().problems(r.clients)
+	return r.problemsOf(r.current())
 }
 
 func (r *record) problemsWithLimit() (p figures.Problems) {
@@ -78,7 +51,7 @@ func (r *record) problemsWithLimit() (p figures.Problems) {
 	return p
 }
 
-func (s *stage) problems(clients []*client) (p figures.Problems) {
+func (r *record) problemsOf(s *stage) (p figures.Problems) {
 	p.If(s.sharedLocks > 0, "two jobs held one lock, %d times", s.sharedLocks)
 	for _, err := range s.lostCancels {
 		p = append(p, err.Error())
@@ -92,15 +65,12 @@ func (s *stage) problems(clients []*client) (p figures.Problems) {
 		p = append(p, "a status page is not green: "+headline)
 	}
 	p = append(p, s.alarms()...)
-	for _, c := range clients {
-		if !s.promise.covers(c) {
-			continue
-		}
+	for _, c := range r.clients {
 		t := s.tallies[c]
 		if len(t.failures) > 0 {
 			p = append(p, fmt.Sprintf("%s had %d failed requests, the first at %s", c, len(t.failures), t.failures[0]))
 		}
-		p.If(t.longestCheckout > maxCheckout+s.pause, "%s waited %v for a checkout", c, t.longestCheckout)
+		p.If(r.judgesGaps && t.longestGap > s.gapLimit(c), "%s was not served for %.1f s, while the direct client could write", c, t.longestGap.Seconds())
 	}
 	return p
 }

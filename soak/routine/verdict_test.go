@@ -6,10 +6,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"fencepost/soak/ledger"
+	"fencepost/soak/routine/pools"
 )
+
+var errBroken = errors.New("broken")
 
 // sample is the record of a stage in which all went well.
 type sample struct {
@@ -19,18 +23,18 @@ type sample struct {
 }
 
 func newSample(p promise) sample {
-	s := sample{record: newLab(Options{Limit: 90}).record}
+	s := sample{record: newRecord(Options{Limit: 90})}
 	s.configured = s.addClient("pool", route{name: "list"}, true)
 	s.defaults = s.addClient("pool", route{name: "list"}, false)
 	s.begin("step", p)
 	s.countConnections(90)
-	s.addRequest(s.configured, 2*time.Second, nil)
+	s.addRequest(s.configured, nil)
 	s.write = s.book.Begin(0, s.configured.number, 1)
 	s.book.Set(s.write, ledger.Present)
 	s.found[s.write] = ledger.Rows{Count: 1, Of: 1}
-	s.lockTaken()
-	s.lockReleased()
-	s.lockTaken()
+	release, _ := s.takeLock()
+	release()
+	s.takeLock()
 	s.receive(2, 3, 4, 5, 6)
 	return s
 }
@@ -39,11 +43,40 @@ func (s sample) receive(numbers ...int64) {
 	s.subscriptions.Add(subscription{client: s.configured, firstDue: 3, lastDue: 5, received: numbers})
 }
 
+func (s sample) clientOf(kind pools.Kind) *client { return s.addClient(kind.Name, route{}, true) }
+
+// scene is a course of events in simulated time. It must cause the one problem that contains says, or none if that is empty.
+type scene struct {
+	name string
+	says string
+	play func(sample)
+}
+
+func checkScenes(t *testing.T, p promise, scenes []scene) {
+	for _, c := range scenes {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newSample(p)
+				s.addDirectWrite()
+				c.play(s)
+				got := s.problems()
+				right := len(got) == 0
+				if c.says != "" {
+					right = len(got) == 1 && strings.Contains(got[0], c.says)
+				}
+				if !right {
+					t.Errorf("the problems are %q, want %q", got, c.says)
+				}
+			})
+		})
+	}
+}
+
 func TestVerdictCatchesEachFault(t *testing.T) {
 	const maxLogins = 4 * 3 * 21
-	broken := errors.New("broken")
-	always := []promise{sparesAll, sparesAllButListeners, sparesConfigured, sparesNobody}
-	ifConfigured := []promise{sparesAll, sparesAllButListeners, sparesConfigured}
+	always := []promise{sparesAll, sparesAllButListeners, sparesConfigured, sparesAsLastRelease, sparesNobody}
+	ifConfigured := []promise{sparesAll, sparesAllButListeners, sparesConfigured, sparesAsLastRelease}
+	ifPresentRelease := []promise{sparesAll, sparesAllButListeners, sparesConfigured}
 	ifAll := []promise{sparesAll, sparesAllButListeners}
 	for _, c := range []struct {
 		name   string
@@ -52,27 +85,24 @@ func TestVerdictCatchesEachFault(t *testing.T) {
 		says   string
 	}{
 		{"none", func(sample) {}, nil, ""},
-		{"failed request", func(s sample) { s.addRequest(s.configured, 0, broken) }, ifConfigured, "pool by list had 1 failed"},
-		{"failed request with defaults", func(s sample) { s.addRequest(s.defaults, 0, broken) }, ifAll, "(defaults) by list had 1 failed"},
-		{"slow checkout", func(s sample) { s.addRequest(s.configured, 2001*time.Millisecond, nil) }, ifConfigured, "waited 2.001s"},
-		{"disconnected worker", func(s sample) { s.addDisconnect(s.configured, broken) }, ifAll, "broken"},
-		{"disconnected listener", func(s sample) { s.addDisconnect(s.addClient(listenerName, route{}, true), broken) }, []promise{sparesAll}, "broken"},
-		{"lost cancel", func(s sample) { s.addLostCancel(broken) }, always, "broken"},
+		{"failed request", func(s sample) { s.addRequest(s.configured, errBroken) }, ifConfigured, "pool by list had 1 failed"},
+		{"failed request with defaults", func(s sample) { s.addRequest(s.defaults, errBroken) }, ifAll, "(defaults) by list had 1 failed"},
+		{"failed health route", func(s sample) { s.addRequest(s.clientOf(pools.HealthRoute), errBroken) }, ifPresentRelease, "health route"},
+		{"failed login by name", func(s sample) { s.addRequest(s.clientOf(pools.Unpooled), errBroken) }, ifPresentRelease, "login per request"},
+		{"lost lock", func(s sample) { s.addLostLock(s.configured, time.Now(), errBroken) }, ifConfigured, "lost its lock"},
+		{"disconnected worker", func(s sample) { s.addDisconnect(s.configured, errBroken) }, ifAll, "broken"},
+		{"disconnected listener", func(s sample) { s.addDisconnect(s.addClient(listenerName, route{}, true), errBroken) }, []promise{sparesAll}, "broken"},
+		{"lost cancel", func(s sample) { s.addLostCancel(errBroken) }, always, "broken"},
 		{"failed bystander", func(s sample) {
 			s.configured.isBystander = true
-			s.addRequest(s.configured, 0, broken)
+			s.addRequest(s.configured, errBroken)
 		}, always, "broken"},
-		{"slow checkout beyond a pause", func(s sample) {
-			s.addPause(time.Second)
-			s.addRequest(s.defaults, 3*time.Second, nil)
-			s.addRequest(s.configured, 3001*time.Millisecond, nil)
-		}, ifConfigured, "waited 3.001s"},
 		{"over the limit", func(s sample) { s.countConnections(91) }, always, "91 connections"},
 		{"nothing counted", func(s sample) { s.current().connections = 0 }, always, "no connection was counted"},
 		{"lost write", func(s sample) { delete(s.found, s.write) }, always, string(ledger.Lost)},
 		{"doubled write", func(s sample) { s.found[s.write] = ledger.Rows{Count: 2, Of: 1} }, always, string(ledger.Doubled)},
 		{"denied write", func(s sample) { s.book.Set(s.write, ledger.Absent) }, always, string(ledger.Revived)},
-		{"second holder", func(s sample) { s.lockTaken() }, always, "two jobs"},
+		{"second holder", func(s sample) { s.takeLock() }, always, "two jobs"},
 		{"first notification", func(s sample) { s.receive(4, 5) }, always, "notification 3"},
 		{"middle notification", func(s sample) { s.receive(3, 5) }, always, "notification 4"},
 		{"last notification", func(s sample) { s.receive(3, 4) }, always, "notification 5"},
@@ -83,7 +113,7 @@ func TestVerdictCatchesEachFault(t *testing.T) {
 		{"alert", func(s sample) { s.addAlert("FencepostNoPrimary") }, always, "an alert was raised"},
 		{"headline", func(s sample) { s.addHeadline("Shard main has no primary") }, always, "was alarming"},
 		{"status page", func(s sample) { s.finish([]string{"The fleet has 2 of 3 members"}, logins{}) }, always, "not green"},
-		{"step that fails", func(s sample) { s.addTrouble(broken) }, always, "broken"},
+		{"step that fails", func(s sample) { s.addTrouble(errBroken) }, always, "broken"},
 	} {
 		for _, p := range always {
 			s := newSample(p)

@@ -53,7 +53,7 @@ type pooledLoad struct {
 }
 
 func (p *pooledLoad) serve(ctx context.Context, action pools.Action) error {
-	_, err := p.pool.Serve(ctx, pools.Request{Action: action, Client: 1, N: int(p.requests.Add(1))})
+	err := p.pool.Serve(ctx, pools.Request{Action: action, Client: 1, N: int(p.requests.Add(1))})
 	if err != nil {
 		return fmt.Errorf("%s request of %s: %w", action, p.library, err)
 	}

@@ -23,11 +23,11 @@ import (
 // This file runs the applications in other languages, a process for each pool. Each reads lines of the form "ACTION CLIENT N",
 // serves them concurrently, and prints one of these lines for each:
 //
-//	N CHECKOUT_MS ok
-//	N CHECKOUT_MS failed [SQLSTATE] MESSAGE
+//	N ok
+//	N failed [SQLSTATE] MESSAGE
 //
 // The brackets are empty if the error has no SQLSTATE.
-var answerLine = regexp.MustCompile(`^(\d+) (\d+) (?:ok|failed \[(\w*)\] (.+))$`)
+var answerLine = regexp.MustCompile(`^(\d+) (?:ok|failed \[(\w*)\] (.+))$`)
 
 //go:embed apps
 var sources embed.FS
@@ -71,12 +71,7 @@ func openNodePostgres(c Config) (Pool, error) {
 type external struct {
 	process  *program.Process
 	requests *os.File
-	waiting  sync.Map // from Request.N to chan answer
-}
-
-type answer struct {
-	checkout time.Duration
-	err      error
+	waiting  sync.Map // from Request.N to chan error
 }
 
 func startExternal(c Config, interpreter []string, source string, env ...string) (_ Pool, err error) {
@@ -110,34 +105,33 @@ func (e *external) deliver(line string) {
 		return
 	}
 	n, _ := strconv.Atoi(fields[1])
-	milliseconds, _ := strconv.Atoi(fields[2])
-	sqlstate, message := fields[3], fields[4]
-	a := answer{checkout: time.Duration(milliseconds) * time.Millisecond}
+	sqlstate, message := fields[2], fields[3]
+	var answer error
 	switch {
 	case sqlstate != "":
-		a.err = &pgconn.PgError{Severity: "driver", Code: sqlstate, Message: message}
+		answer = &pgconn.PgError{Severity: "driver", Code: sqlstate, Message: message}
 	case message != "":
-		a.err = errors.New(message)
+		answer = errors.New(message)
 	}
 	if request, ok := e.waiting.LoadAndDelete(n); ok {
-		request.(chan answer) <- a
+		request.(chan error) <- answer
 	}
 }
 
-func (e *external) Serve(ctx context.Context, r Request) (time.Duration, error) {
-	answered := make(chan answer, 1)
+func (e *external) Serve(ctx context.Context, r Request) error {
+	answered := make(chan error, 1)
 	e.waiting.Store(r.N, answered)
 	defer e.waiting.Delete(r.N)
 	if _, err := fmt.Fprintln(e.requests, r.Action, r.Client, r.N); err != nil {
-		return 0, e.process.Failed(err)
+		return e.process.Failed(err)
 	}
 	select {
-	case a := <-answered:
-		return a.checkout, a.err
+	case err := <-answered:
+		return err
 	case <-e.process.Done():
-		return 0, e.process.Alive()
+		return e.process.Alive()
 	case <-ctx.Done():
-		return 0, ctx.Err()
+		return ctx.Err()
 	}
 }
 

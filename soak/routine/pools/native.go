@@ -3,7 +3,6 @@ package pools
 import (
 	"context"
 	"database/sql"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -38,12 +37,9 @@ func openPgxpool(c Config) (Pool, error) {
 	return pgxPool{pool, c}, err
 }
 
-func (p pgxPool) Serve(ctx context.Context, r Request) (checkout time.Duration, err error) {
+func (p pgxPool) Serve(ctx context.Context, r Request) (err error) {
 	defer try.Catch(&err)
-	began := time.Now()
-	conn, err := p.Acquire(ctx)
-	checkout = time.Since(began)
-	try.To(err)
+	conn := try.Get(p.Acquire(ctx))
 	defer conn.Release()
 	try.To(poll.For(ctx, p.config.WorkTime))
 	var name string
@@ -66,7 +62,7 @@ func (p pgxPool) Serve(ctx context.Context, r Request) (checkout time.Duration, 
 		try.Get(tx.Exec(ctx, p.config.SlowSQL))
 		try.To(tx.Commit(ctx))
 	}
-	return checkout, nil
+	return nil
 }
 
 type sqlPool struct {
@@ -86,12 +82,9 @@ func openDatabaseSQL(c Config) (Pool, error) {
 	return sqlPool{db, c}, nil
 }
 
-func (p sqlPool) Serve(ctx context.Context, r Request) (checkout time.Duration, err error) {
+func (p sqlPool) Serve(ctx context.Context, r Request) (err error) {
 	defer try.Catch(&err)
-	began := time.Now()
-	conn, err := p.db.Conn(ctx)
-	checkout = time.Since(began)
-	try.To(err)
+	conn := try.Get(p.db.Conn(ctx))
 	defer conn.Close()
 	try.To(poll.For(ctx, p.config.WorkTime))
 	var name string
@@ -106,6 +99,8 @@ func (p sqlPool) Serve(ctx context.Context, r Request) (checkout time.Duration, 
 		try.To(tx.QueryRowContext(ctx, selectItem, r.Client).Scan(&name))
 		try.Get(tx.ExecContext(ctx, insertRow, r.Client, r.N))
 		try.To(tx.Commit())
+	case Health:
+		try.Get(conn.ExecContext(ctx, "SELECT 1"))
 	case Slow:
 		try.Get(conn.ExecContext(ctx, p.config.SlowSQL))
 	case SlowTransaction:
@@ -114,7 +109,7 @@ func (p sqlPool) Serve(ctx context.Context, r Request) (checkout time.Duration, 
 		try.Get(tx.ExecContext(ctx, p.config.SlowSQL))
 		try.To(tx.Commit())
 	}
-	return checkout, nil
+	return nil
 }
 
 func (p sqlPool) Close() { p.db.Close() }

@@ -20,6 +20,7 @@ const (
 	Read        Action = "read"        // one SELECT
 	Write       Action = "write"       // one INSERT in autocommit mode
 	Transaction Action = "transaction" // both in one transaction
+	Health      Action = "health"      // SELECT 1, which only HealthRoute knows
 
 	Slow            Action = "slow"             // Config.SlowSQL in autocommit mode
 	SlowTransaction Action = "slow-transaction" // the same in a transaction
@@ -33,9 +34,8 @@ type Request struct {
 
 // Pool is a running application. It is safe for concurrent use.
 type Pool interface {
-	// Serve blocks until the request or ctx ends, and returns how long the checkout took. An error that has a SQLSTATE is a
-	// *pgconn.PgError.
-	Serve(ctx context.Context, r Request) (checkout time.Duration, err error)
+	// Serve blocks until the request or ctx ends. An error that has a SQLSTATE is a *pgconn.PgError.
+	Serve(ctx context.Context, r Request) error
 	// Close ends the application.
 	Close()
 }
@@ -65,9 +65,13 @@ var (
 	PsycopgPool = Kind{"psycopg_pool", true, openPython("psycopg_pool")}
 	// SQLAlchemyOnPsycopg3 does so too. Its ping is an empty statement, while that with psycopg2 is SELECT 1.
 	SQLAlchemyOnPsycopg3 = Kind{"SQLAlchemy, psycopg 3", true, openPython("sqlalchemy", "DRIVER=psycopg")}
+	// HealthRoute has pools with a lifetime that never check a connection, as TypeORM's and Kysely's do.
+	HealthRoute = Kind{"health route", true, openHealthRoute}
+	// Unpooled logs in for each request, as a PHP script does. It uses libpq, and finds the addresses under FleetName.
+	Unpooled = Kind{"login per request", true, openUnpooled}
 )
 
-// Kinds are all six.
+// Kinds are the six common pools.
 var Kinds = []Kind{
 	{"HikariCP", true, openHikariCP},
 	Pgxpool,

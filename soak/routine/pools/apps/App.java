@@ -24,11 +24,8 @@ public class App {
     }
 
     private static void serve(String action, int client, long n) {
-        long began = System.nanoTime();
-        long checkoutMs = 0;
         String result = "ok";
         try (Connection connection = pool.getConnection()) {
-            checkoutMs = (System.nanoTime() - began) / 1_000_000;
             Thread.sleep(WORK_MS);
             run(connection, action, client, n);
         } catch (SQLException e) {
@@ -36,7 +33,7 @@ public class App {
         } catch (InterruptedException e) {
             result = "failed [] " + e;
         }
-        System.out.println(n + " " + checkoutMs + " " + result);
+        System.out.println(n + " " + result);
     }
 
     private static void run(Connection connection, String action, int client, long n) throws SQLException {

@@ -50,14 +50,11 @@ async function run(connection, action, client, n) {
  */
 async function serve(line) {
   const [action, client, n] = line.split(' ');
-  const began = performance.now();
-  let checkoutMs = 0;
   let result = 'ok';
   /** @type {import('pg').PoolClient | undefined} */
   let connection;
   try {
     connection = await pool.connect();
-    checkoutMs = Math.round(performance.now() - began);
     await timers.setTimeout(Number(process.env.WORK_MS));
     await run(connection, action, client, n);
     connection.release();
@@ -66,7 +63,7 @@ async function serve(line) {
     const sqlstate = error.severity ? error.code : '';
     result = `failed [${sqlstate}] ${String(error).replaceAll('\n', ' ')}`;
   }
-  console.log(`${n} ${checkoutMs} ${result}`);
+  console.log(`${n} ${result}`);
 }
 
 readline.createInterface({ input: process.stdin }).on('line', serve);

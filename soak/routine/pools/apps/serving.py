@@ -36,18 +36,15 @@ def serve(
 
     def answer(line: str) -> None:
         action, client, n = line.split()
-        began = time.monotonic()
-        checkout_ms = 0
         result = "ok"
         try:
             with checkout() as connection:
-                checkout_ms = round((time.monotonic() - began) * 1000)
                 time.sleep(WORK_MS / 1000)
                 run(connection, action, int(client), int(n))
         except Exception as error:
             result = f"failed [{sqlstate(error) or ''}] {error!r}"
         # A single write keeps the lines of different threads apart.
-        os.write(sys.stdout.fileno(), f"{n} {checkout_ms} {result}\n".encode())
+        os.write(sys.stdout.fileno(), f"{n} {result}\n".encode())
 
     with ThreadPoolExecutor() as threads:
         for line in sys.stdin:

@@ -1,0 +1,63 @@
+package routine
+
+import (
+	"testing"
+	"time"
+
+	"fencepost/soak/routine/pools"
+)
+
+// starve leaves a client unserved while the direct client writes.
+func (s sample) starve(c *client, d time.Duration) {
+	s.beginGap(c)
+	for range d / workerPause {
+		time.Sleep(workerPause)
+		s.addDirectWrite()
+	}
+}
+
+func TestGapsBesideTheDirectClient(t *testing.T) {
+	checkScenes(t, sparesNobody, []scene{
+		{"at the limit", "", func(s sample) { s.starve(s.defaults, 5*time.Second) }},
+		{"beyond the limit", "not served for 5.1 s", func(s sample) { s.starve(s.defaults, 5100*time.Millisecond) }},
+		{"served in between", "", func(s sample) {
+			s.starve(s.defaults, 4*time.Second)
+			s.endGap(s.defaults)
+			s.starve(s.defaults, 4*time.Second)
+		}},
+		{"failed in between", "8.0 s", func(s sample) {
+			s.starve(s.defaults, 4*time.Second)
+			s.addRequest(s.defaults, errBroken)
+			s.starve(s.defaults, 4*time.Second)
+		}},
+		{"across two stages", "8.0 s", func(s sample) {
+			s.starve(s.defaults, 4*time.Second)
+			s.begin("next", sparesNobody)
+			s.countConnections(1)
+			s.starve(s.defaults, 4*time.Second)
+		}},
+		{"a report's own time does not count", "6.0 s", func(s sample) {
+			s.defaults.ownTime = 30 * time.Second
+			s.starve(s.defaults, 36*time.Second)
+		}},
+		{"the server is down", "", func(s sample) {
+			s.beginGap(s.defaults)
+			time.Sleep(time.Minute)
+			s.starve(s.defaults, 4*time.Second)
+		}},
+		{"only the pause does not count", "6.1 s", func(s sample) {
+			s.pauseUntil(time.Now().Add(10 * time.Second))
+			s.starve(s.defaults, 16*time.Second)
+		}},
+		{"psycopg_pool sleeps despite a linger", "7.0 s", func(s sample) { s.starve(s.clientOf(pools.PsycopgPool), 7*time.Second) }},
+		{"only psycopg_pool may sleep after an exit", "pool by list", func(s sample) {
+			s.noteAllStop(time.Now())
+			s.beginGap(s.configured)
+			s.starve(s.clientOf(pools.PsycopgPool), 12*time.Second)
+		}},
+		{"psycopg_pool sleeps for too long", "13.0 s", func(s sample) {
+			s.noteAllStop(time.Now())
+			s.starve(s.clientOf(pools.PsycopgPool), 13*time.Second)
+		}},
+	})
+}

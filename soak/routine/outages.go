@@ -1,0 +1,55 @@
+package routine
+
+import (
+	"context"
+	"time"
+)
+
+// This file has the steps that stop all processes, so that the clients have nowhere to go.
+
+// lastSeconds is the end of drain_timeout, which a process without a successor may keep for open transactions.
+const lastSeconds = 2 * time.Second
+
+// restartAll starts the members again when the last one has exited, as "docker compose down" and "up" do. Those without a holder of
+// an advisory lock may exit after the grace.
+func (l *lab) restartAll(ctx context.Context) { l.replaceAll(ctx, l.members, grace) }
+
+// restartLone puts a process without a fleet in the place of the members, restarts it, and brings the members back. The leader runs
+// only at the restart. So the other two stops show a drain that ends before drain_timeout.
+func (l *lab) restartLone(ctx context.Context) {
+	fleet := l.members
+	lone := []*member{l.newLoneProcess(ctx, fleet[0].machine)}
+	l.stopLeader()
+	l.replaceAll(ctx, lone, grace)
+	l.startLeader(ctx)
+	l.finishStage(ctx)
+
+	l.beginStage("lone restarts", sparesAll)
+	l.replaceAll(ctx, lone, l.drainTimeout-lastSeconds)
+	l.finishStage(ctx)
+
+	l.beginStage("lone", sparesAll)
+	l.stopLeader()
+	l.replaceAll(ctx, fleet, 0)
+	l.startLeader(ctx)
+}
+
+func (l *lab) newLoneProcess(ctx context.Context, on machine) *member {
+	name := l.newName()
+	return &member{machine: on, variables: map[string]any{"MEMBER_NAME": name}, loneSettings: l.loneSettings(ctx, name, on)}
+}
+
+// replaceAll stops all processes, and then starts the next ones. No request may fail within servesFor of the signal.
+func (l *lab) replaceAll(ctx context.Context, next []*member, servesFor time.Duration) {
+	locksLast := l.drainTimeout - lastSeconds
+	if !l.members[0].isLone() {
+		locksLast += grace
+	}
+	l.record.noteAllStop(time.Now().Add(servesFor))
+	l.stop(ctx, locksLast, l.members...)
+	l.members = nil
+	l.startMembers(ctx, next)
+	l.record.noteAllStarted()
+	l.awaitFleet(ctx)
+	l.awaitBalancer(ctx)
+}

@@ -1,0 +1,68 @@
+package routine
+
+import (
+	"slices"
+	"time"
+
+	"fencepost/soak/routine/pools"
+)
+
+// This file says what clients may notice of a stage.
+
+// promise says which clients must have no failed request in a stage. All other checks apply to every stage.
+type promise int
+
+const (
+	sparesAll             promise = iota
+	sparesAllButListeners         // They must reconnect, and that must succeed.
+	sparesConfigured
+	sparesAsLastRelease // Version 0.5.0 cannot close its port, and takes every SELECT 1 for a ping.
+	sparesNobody
+)
+
+func (p promise) covers(c *client) bool {
+	switch p {
+	case sparesConfigured:
+		return c.configured
+	case sparesAsLastRelease:
+		return c.configured && c.name != pools.Unpooled.Name && c.name != pools.HealthRoute.Name
+	case sparesNobody:
+		return c.isBystander
+	default:
+		return true
+	}
+}
+
+// keepsSessionOf reports whether a worker must stay connected.
+func (p promise) keepsSessionOf(c *client) bool {
+	return p == sparesAll || p == sparesAllButListeners && c.name != listenerName
+}
+
+// lastProcessMayExit reports whether the stage stops all processes, and they have served for as long as they must. Requests and
+// cancels may then fail until the stage ends, because a pool finds a closed connection only when it uses it.
+func (s *stage) lastProcessMayExit() bool {
+	return !s.exitsFrom.IsZero() && !time.Now().Before(s.exitsFrom)
+}
+
+// hasPassedLockDeadline reports whether a stopping process has used up its drain_timeout since a time.
+func (s *stage) hasPassedLockDeadline(since time.Time) bool {
+	hasPassed := func(deadline time.Time) bool { return since.Before(deadline) && !time.Now().Before(deadline) }
+	return slices.ContainsFunc(s.lockDeadlines, hasPassed)
+}
+
+const (
+	// maxGap is how long a client may go unserved while the direct client can write.
+	maxGap = 5 * time.Second
+	// psycopgPoolSleeps is how long that pool sleeps when all of its four connections fail their checks: 1, 2 and 4 s.
+	psycopgPoolSleeps = 7 * time.Second
+)
+
+// gapLimit allows for the sleeps of psycopg_pool if a process ends without a linger. It sleeps as long when PostgreSQL restarts.
+func (s *stage) gapLimit(c *client) time.Duration {
+	sleepsBetweenChecks := c.name == pools.PsycopgPool.Name && c.configured
+	endsWithoutLinger := s.name == "kill" || !s.exitsFrom.IsZero()
+	if sleepsBetweenChecks && endsWithoutLinger {
+		return maxGap + psycopgPoolSleeps
+	}
+	return maxGap
+}

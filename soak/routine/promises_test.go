@@ -1,0 +1,58 @@
+package routine
+
+import (
+	"testing"
+	"time"
+)
+
+func TestExcusesWhenAllProcessesStop(t *testing.T) {
+	checkScenes(t, sparesAll, []scene{
+		{"failure before the exit", "1 failed", func(s sample) {
+			s.noteAllStop(time.Now().Add(time.Second))
+			s.addRequest(s.defaults, errBroken)
+		}},
+		{"lost cancel before the exit", "broken", func(s sample) {
+			s.noteAllStop(time.Now().Add(time.Second))
+			s.addLostCancel(errBroken)
+		}},
+		{"both at the exit", "", func(s sample) {
+			s.noteAllStop(time.Now())
+			s.addRequest(s.configured, errBroken)
+			s.addLostCancel(errBroken)
+		}},
+		{"failure in the next stage", "1 failed", func(s sample) {
+			s.noteAllStop(time.Now())
+			s.begin("next", sparesAll)
+			s.countConnections(1)
+			s.addRequest(s.configured, errBroken)
+		}},
+		{"second holder beside one from before the signal", "two jobs", func(s sample) {
+			s.noteAllStop(time.Now())
+			s.takeLock()
+		}},
+		{"second holder beside one from after the signal", "", func(s sample) {
+			s.releaseLock()
+			s.noteAllStop(time.Now())
+			s.takeLock()
+			s.noteAllStarted()
+			s.takeLock()
+		}},
+	})
+}
+
+func TestLockLastsUntilItsDeadline(t *testing.T) {
+	hold := func(from, until time.Duration) func(sample) {
+		return func(s sample) {
+			signal := time.Now()
+			s.noteAllStop(signal)
+			s.noteLockDeadline(signal.Add(8 * time.Second))
+			time.Sleep(until)
+			s.addLostLock(s.configured, signal.Add(from), errBroken)
+		}
+	}
+	checkScenes(t, sparesAll, []scene{
+		{"lost before it", "lost its lock", hold(-time.Minute, 7*time.Second)},
+		{"lost at it", "", hold(-time.Minute, 8*time.Second)},
+		{"taken after it", "lost its lock", hold(9*time.Second, 10*time.Second)},
+	})
+}
