@@ -74,7 +74,7 @@ func (l *lab) commonPools(configured bool) (all []*application) {
 				continue
 			}
 			a := l.newApplication(l.record.addClient(kind.Name, r, configured), kind)
-			if configured && kind.Name == pools.PsycopgPool.Name {
+			if a.sleepsBetweenChecks() {
 				// It needs several requests for each connection to leave without a long sleep (docs/fleet.md), and the linger here
 				// is a fraction of the usual one.
 				a.workTime = min(a.workTime, 100*time.Millisecond)

@@ -50,14 +50,20 @@ func TestGapsBesideTheDirectClient(t *testing.T) {
 			s.starve(s.defaults, 16*time.Second)
 		}},
 		{"psycopg_pool sleeps despite a linger", "7.0 s", func(s sample) { s.starve(s.clientOf(pools.PsycopgPool), 7*time.Second) }},
-		{"only psycopg_pool may sleep after an exit", "pool by list", func(s sample) {
+		{"only pools that sleep get longer after an exit", "pool by list", func(s sample) {
 			s.noteAllStop(time.Now())
 			s.beginGap(s.configured)
-			s.starve(s.clientOf(pools.PsycopgPool), 12*time.Second)
+			s.beginGap(s.clientOf(pools.HikariCP))
+			s.starve(s.clientOf(pools.PsycopgPool), 10*time.Second)
 		}},
-		{"psycopg_pool sleeps for too long", "13.0 s", func(s sample) {
+		{"only psycopg_pool gets longer after a kill", "HikariCP", func(s sample) {
+			s.current().name = "kill"
+			s.beginGap(s.clientOf(pools.HikariCP))
+			s.starve(s.clientOf(pools.PsycopgPool), 10*time.Second)
+		}},
+		{"psycopg_pool sleeps for too long", "11.0 s", func(s sample) {
 			s.noteAllStop(time.Now())
-			s.starve(s.clientOf(pools.PsycopgPool), 13*time.Second)
+			s.starve(s.clientOf(pools.PsycopgPool), 11*time.Second)
 		}},
 	})
 }

@@ -59,6 +59,7 @@ type lab struct {
 	prometheus           string           // its address
 	alerted              []string         // the alerts that have been recorded
 
+	applications  []*application
 	load          sync.WaitGroup
 	stopLoad      func()
 	direct        *directClient

@@ -26,14 +26,14 @@ const (
 // startLoad returns when every pool has served a request.
 func (l *lab) startLoad(ctx context.Context) {
 	l.say("starting the applications")
-	applications := l.openApplications(ctx)
+	l.applications = l.openApplications(ctx)
 	ctx, cancel := context.WithCancel(ctx)
 	l.stopLoad = func() {
 		l.stopLeader()
 		cancel()
 		l.load.Wait()
 	}
-	for _, a := range applications {
+	for _, a := range l.applications {
 		l.load.Go(func() { l.drive(ctx, a) })
 		pause(ctx, meanPause) // Otherwise all pools would log in at the same instant.
 	}

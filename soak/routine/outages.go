@@ -2,7 +2,11 @@ package routine
 
 import (
 	"context"
+	"fmt"
 	"time"
+
+	"fencepost/soak/rig/poll"
+	"fencepost/soak/routine/pools"
 )
 
 // This file has the steps that stop all processes, so that the clients have nowhere to go.
@@ -45,6 +49,8 @@ func (l *lab) replaceAll(ctx context.Context, next []*member, servesFor time.Dur
 	if !l.members[0].isLone() {
 		locksLast += grace
 	}
+	stopChecks := poll.Start(servesFor, poolCheckPeriod, l.checkSleepingPools)
+	defer stopChecks()
 	l.record.noteAllStop(time.Now().Add(servesFor))
 	l.stop(ctx, locksLast, l.members...)
 	l.members = nil
@@ -52,4 +58,19 @@ func (l *lab) replaceAll(ctx context.Context, next []*member, servesFor time.Dur
 	l.record.noteAllStarted()
 	l.awaitFleet(ctx)
 	l.awaitBalancer(ctx)
+}
+
+const poolCheckPeriod = 500 * time.Millisecond
+
+// checkSleepingPools follows the advice for psycopg_pool in "Limits" of docs/fleet.md. Members exit one after another, so that pool
+// could meet six closed connections in one checkout, and sleep for half a minute. In all other steps it must do without this help.
+func (l *lab) checkSleepingPools(ctx context.Context) {
+	for _, a := range l.applications {
+		if !a.sleepsBetweenChecks() {
+			continue
+		}
+		if err := l.request(ctx, a, 0, pools.Check); err != nil {
+			l.record.addTrouble(fmt.Errorf("check of %s: %w", a, err))
+		}
+	}
 }

@@ -50,19 +50,22 @@ func (s *stage) hasPassedLockDeadline(since time.Time) bool {
 	return slices.ContainsFunc(s.lockDeadlines, hasPassed)
 }
 
-const (
-	// maxGap is how long a client may go unserved while the direct client can write.
-	maxGap = 5 * time.Second
-	// psycopgPoolSleeps is how long that pool sleeps when all of its four connections fail their checks: 1, 2 and 4 s.
-	psycopgPoolSleeps = 7 * time.Second
-)
+// maxGap is how long a client may go unserved while the direct client can write.
+const maxGap = 5 * time.Second
 
-// gapLimit allows for the sleeps of psycopg_pool if a process ends without a linger. It sleeps as long when PostgreSQL restarts.
+// gapLimit is twice as long for a pool that doubles its sleep after each failure, in the stages that must cause such failures.
+// That pool may begin its longest sleep just before it could be served, as it does when PostgreSQL restarts.
 func (s *stage) gapLimit(c *client) time.Duration {
-	sleepsBetweenChecks := c.name == pools.PsycopgPool.Name && c.configured
-	endsWithoutLinger := s.name == "kill" || !s.exitsFrom.IsZero()
-	if sleepsBetweenChecks && endsWithoutLinger {
-		return maxGap + psycopgPoolSleeps
+	stopsAll := !s.exitsFrom.IsZero()
+	maySleep := stopsAll && c.sleepsBetweenLogins() || s.name == "kill" && c.sleepsBetweenChecks()
+	if maySleep {
+		return 2 * maxGap
 	}
 	return maxGap
 }
+
+func (c *client) sleepsBetweenLogins() bool {
+	return c.name == pools.PsycopgPool.Name || c.name == pools.HikariCP.Name
+}
+
+func (c *client) sleepsBetweenChecks() bool { return c.name == pools.PsycopgPool.Name && c.configured }

@@ -21,6 +21,7 @@ const (
 	Write       Action = "write"       // one INSERT in autocommit mode
 	Transaction Action = "transaction" // both in one transaction
 	Health      Action = "health"      // SELECT 1, which only HealthRoute knows
+	Check       Action = "check"       // pool.check(), which only PsycopgPool knows
 
 	Slow            Action = "slow"             // Config.SlowSQL in autocommit mode
 	SlowTransaction Action = "slow-transaction" // the same in a transaction
@@ -59,6 +60,8 @@ type Kind struct {
 }
 
 var (
+	// HikariCP runs in Java.
+	HikariCP = Kind{"HikariCP", true, openHikariCP}
 	// Pgxpool is the pool that is cheapest to start many times.
 	Pgxpool = Kind{"pgxpool", true, openPgxpool}
 	// PsycopgPool pings at each checkout if it is configured.
@@ -73,7 +76,7 @@ var (
 
 // Kinds are the six common pools.
 var Kinds = []Kind{
-	{"HikariCP", true, openHikariCP},
+	HikariCP,
 	Pgxpool,
 	{"database/sql", true, openDatabaseSQL},
 	PsycopgPool,

@@ -31,6 +31,7 @@ def serve(
     checkout: Callable[[], AbstractContextManager[Connection]],
     run: Callable[[Connection, str, int, int], None],
     sqlstate: Callable[[Exception], str | None],
+    check: Callable[[], None] | None = None,
 ) -> None:
     """Answer requests until the input ends."""
 
@@ -38,9 +39,12 @@ def serve(
         action, client, n = line.split()
         result = "ok"
         try:
-            with checkout() as connection:
-                time.sleep(WORK_MS / 1000)
-                run(connection, action, int(client), int(n))
+            if action == "check" and check:
+                check()
+            else:
+                with checkout() as connection:
+                    time.sleep(WORK_MS / 1000)
+                    run(connection, action, int(client), int(n))
         except Exception as error:
             result = f"failed [{sqlstate(error) or ''}] {error!r}"
         # A single write keeps the lines of different threads apart.

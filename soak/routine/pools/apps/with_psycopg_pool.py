@@ -18,4 +18,4 @@ def sqlstate(error: Exception) -> str | None:
 
 
 with ConnectionPool(check=ConnectionPool.check_connection if CONFIGURED else None) as pool:
-    serve(pool.connection, run, sqlstate)
+    serve(pool.connection, run, sqlstate, pool.check)
