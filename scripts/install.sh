@@ -10,7 +10,6 @@ have_postgresql() { compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null; 
 have_gcc() { command -v gcc >/dev/null; }
 have_pam() { [ -e /usr/include/security/pam_appl.h ]; }
 have_pam-wrapper() { compgen -G '/usr/lib/*/pam_wrapper/pam_matrix.so' >/dev/null; }
-have_nss-wrapper() { compgen -G '/usr/lib/*/libnss_wrapper.so' >/dev/null; }
 have_chromium() { command -v chromium >/dev/null; }
 have_java() { command -v javac >/dev/null && command -v mvn >/dev/null; }
 have_node() { command -v npm >/dev/null; }
@@ -42,7 +41,6 @@ packages_of() {
 	gcc) echo gcc libc6-dev ;;
 	pam) echo libpam0g-dev ;;
 	pam-wrapper) echo libpam-wrapper ;;
-	nss-wrapper) echo libnss-wrapper ;;
 	psycopg) echo python3 python3-psycopg ;;
 	django) echo python3-django python3-psycopg2 ;;
 	php) echo php-cli php-pgsql ;;

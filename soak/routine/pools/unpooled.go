@@ -1,12 +1,11 @@
 package pools
 
 import (
-	"errors"
 	"fmt"
 	"net/netip"
 	"os"
-	"path/filepath"
 
+	"fencepost/soak/rig/fetch"
 	"fencepost/soak/rig/try"
 )
 
@@ -16,10 +15,7 @@ const FleetName = "fleet.test"
 // openUnpooled resolves FleetName by nss_wrapper, so that only this application knows the name.
 func openUnpooled(c Config) (_ Pool, err error) {
 	defer try.Catch(&err)
-	libraries := try.Get(filepath.Glob("/usr/lib/*/libnss_wrapper.so"))
-	if len(libraries) == 0 {
-		return nil, errors.New("nss_wrapper is missing: run scripts/install.sh nss-wrapper")
-	}
+	wrapper := try.Get(fetch.NSSWrapper())
 	hosts := try.Get(os.CreateTemp(c.Dir, "hosts-"))
 	defer hosts.Close()
 	var port uint16
@@ -29,6 +25,6 @@ func openUnpooled(c Config) (_ Pool, err error) {
 		port = addr.Port()
 	}
 	c.Addrs = []string{fmt.Sprint(FleetName, ":", port)}
-	open := openPython("psycopg2", "LD_PRELOAD="+libraries[0], "NSS_WRAPPER_HOSTS="+hosts.Name())
+	open := openPython("psycopg2", "LD_PRELOAD="+wrapper, "NSS_WRAPPER_HOSTS="+hosts.Name())
 	return open(c)
 }
