@@ -7,30 +7,30 @@ import (
 
 func TestExcusesWhenAllProcessesStop(t *testing.T) {
 	checkScenes(t, sparesAll, []scene{
-		{"failure before the exit", "1 failed", func(s sample) {
+		{"failure before the exit", "1 failed", func(s *timedSample) {
 			s.noteAllStop(time.Now().Add(time.Second))
 			s.addRequest(s.defaults, errBroken)
 		}},
-		{"lost cancel before the exit", "broken", func(s sample) {
+		{"lost cancel before the exit", "broken", func(s *timedSample) {
 			s.noteAllStop(time.Now().Add(time.Second))
 			s.addLostCancel(errBroken)
 		}},
-		{"both at the exit", "", func(s sample) {
+		{"both at the exit", "", func(s *timedSample) {
 			s.noteAllStop(time.Now())
 			s.addRequest(s.configured, errBroken)
 			s.addLostCancel(errBroken)
 		}},
-		{"failure in the next stage", "1 failed", func(s sample) {
+		{"failure in the next stage", "1 failed", func(s *timedSample) {
 			s.noteAllStop(time.Now())
 			s.begin("next", sparesAll)
 			s.countConnections(1)
 			s.addRequest(s.configured, errBroken)
 		}},
-		{"second holder beside one from before the signal", "two jobs", func(s sample) {
+		{"second holder beside one from before the signal", "two jobs", func(s *timedSample) {
 			s.noteAllStop(time.Now())
 			s.takeLock()
 		}},
-		{"second holder beside one from after the signal", "", func(s sample) {
+		{"second holder beside one from after the signal", "", func(s *timedSample) {
 			s.releaseLock()
 			s.noteAllStop(time.Now())
 			s.takeLock()
@@ -41,8 +41,8 @@ func TestExcusesWhenAllProcessesStop(t *testing.T) {
 }
 
 func TestLockLastsUntilItsDeadline(t *testing.T) {
-	hold := func(from, until time.Duration) func(sample) {
-		return func(s sample) {
+	hold := func(from, until time.Duration) func(*timedSample) {
+		return func(s *timedSample) {
 			signal := time.Now()
 			s.noteAllStop(signal)
 			s.noteLockDeadline(signal.Add(8 * time.Second))

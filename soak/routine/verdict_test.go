@@ -45,18 +45,21 @@ func (s sample) receive(numbers ...int64) {
 
 func (s sample) clientOf(kind pools.Kind) *client { return s.addClient(kind.Name, route{}, true) }
 
+// timedSample is a sample in a synctest bubble, where a sleep takes no real time.
+type timedSample struct{ sample }
+
 // scene is a course of events in simulated time. It must cause the one problem that contains says, or none if that is empty.
 type scene struct {
 	name string
 	says string
-	play func(sample)
+	play func(*timedSample)
 }
 
 func checkScenes(t *testing.T, p promise, scenes []scene) {
 	for _, c := range scenes {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := newSample(p)
+				s := &timedSample{newSample(p)}
 				s.addDirectWrite()
 				c.play(s)
 				got := s.problems()
