@@ -53,15 +53,20 @@ func (s *stage) hasPassedLockDeadline(since time.Time) bool {
 // maxGap is how long a client may go unserved while the direct client can write.
 const maxGap = 5 * time.Second
 
-// gapLimit is twice as long for a pool that doubles its sleep after each failure, in the stages that must cause such failures.
-// That pool may begin its longest sleep just before it could be served, as it does when PostgreSQL restarts.
+// gapLimit is higher than maxGap for a few clients, in the stages that must end their connections.
 func (s *stage) gapLimit(c *client) time.Duration {
 	stopsAll := !s.exitsFrom.IsZero()
 	maySleep := stopsAll && c.sleepsBetweenLogins() || s.name == "kill" && c.sleepsBetweenChecks()
-	if maySleep {
+	switch {
+	case maySleep:
+		// The pool doubles its sleep after each failure, and may begin the longest just before it could be served.
 		return 2 * maxGap
+	case stopsAll && c.name == reportsName:
+		// A report can be cut just before its end, first at an early member and then at the last one.
+		return maxGap + 2*c.ownTime
+	default:
+		return maxGap
 	}
-	return maxGap
 }
 
 func (c *client) sleepsBetweenLogins() bool {

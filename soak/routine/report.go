@@ -44,9 +44,9 @@ func (r *record) report() string {
 	for _, c := range r.clients {
 		table.Add(r.row(c, kinds)...)
 	}
-	gaps, sleepersGaps := r.longestGaps()
+	gaps, exceptionalGaps := r.longestGaps()
 	table.Add(countsRow("longest gap, ms", gaps, kinds)...)
-	table.Add(countsRow("the same of a pool that sleeps", sleepersGaps, kinds)...)
+	table.Add(countsRow("the same, under a higher limit", exceptionalGaps, kinds)...)
 	table.Add(countsRow("server logins: catalogs", catalogLogins, kinds)...)
 	table.Add(countsRow("server logins: other", otherLogins, kinds)...)
 	table.Add(countsRow("most connections at a server", connections, kinds)...)
@@ -57,19 +57,19 @@ func (r *record) report() string {
 }
 
 // longestGaps returns milliseconds by the kind of stage. Clients with a higher limit count apart, because they would hide the others.
-func (r *record) longestGaps() (usual, ofSleepers map[string]int) {
+func (r *record) longestGaps() (usual, exceptional map[string]int) {
 	usual = map[string]int{}
-	ofSleepers = map[string]int{}
+	exceptional = map[string]int{}
 	for _, s := range r.stages {
 		for c, t := range s.tallies {
 			longest := usual
 			if s.gapLimit(c) > maxGap {
-				longest = ofSleepers
+				longest = exceptional
 			}
 			longest[s.name] = max(longest[s.name], int(t.longestGap.Milliseconds()))
 		}
 	}
-	return usual, ofSleepers
+	return usual, exceptional
 }
 
 // sum is what a client saw in all stages of these kinds.
