@@ -18,14 +18,12 @@ const lastSeconds = 2 * time.Second
 // an advisory lock may exit after the grace.
 func (l *lab) restartAll(ctx context.Context) { l.replaceAll(ctx, l.members, grace) }
 
-// restartLone puts a process without a fleet in the place of the members, restarts it, and brings the members back. The leader runs
-// only at the restart. So the other two stops show a drain that ends before drain_timeout.
+// restartLone puts a process without a fleet in the place of the members, restarts it, and brings the members back. The leader is
+// stopped for the last change, which therefore shows a drain that ends before drain_timeout.
 func (l *lab) restartLone(ctx context.Context) {
 	fleet := l.members
 	lone := []*member{l.newLoneProcess(ctx, fleet[0].machine)}
-	l.stopLeader()
 	l.replaceAll(ctx, lone, grace)
-	l.startLeader(ctx)
 	l.finishStage(ctx)
 
 	l.beginStage("lone restarts", sparesAll)
