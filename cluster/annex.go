@@ -61,7 +61,8 @@ func appendEntry(b []byte, now time.Time, e roll.Entry) []byte {
 	b = binary.BigEndian.AppendUint32(b, e.Changes)
 	b = appendAge(b, now, e.At)
 	addr, _ := e.Addr.MarshalBinary() // It never fails.
-	return appendText(appendText(b, e.Name), string(addr))
+	b = appendText(appendText(b, e.Name), string(addr))
+	return append(b, byte(e.Marking))
 }
 
 func appendOrder(b []byte, now time.Time, o standing.Order) []byte {
@@ -104,6 +105,9 @@ func (i *input) entry(now time.Time) (e roll.Entry) {
 	e.Name = string(i.field())
 	if e.Addr.UnmarshalBinary(i.field()) != nil {
 		i.short = true
+	}
+	if len(i.b) > 0 { // Version 0.5 ends the record here.
+		e.Marking = roll.Marking(i.u8())
 	}
 	return e
 }

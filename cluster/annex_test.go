@@ -44,10 +44,10 @@ func fuzzAnnex(f *testing.F, seed annex, merge func(*testing.T, annex)) {
 
 func FuzzRoll(f *testing.F) {
 	self := evidence.Boot{1}
-	entries := []roll.Entry{{Boot: self, Name: "a", Addr: memAddr(1), Changes: 1, At: annexTime}, {Boot: evidence.Boot{2}, Name: "b", At: annexTime.Add(-time.Minute)}}
+	entries := []roll.Entry{{Boot: self, Name: "a", Addr: memAddr(1), Changes: 1, At: annexTime, Marking: roll.Marked}, {Boot: evidence.Boot{2}, Name: "b", At: annexTime.Add(-time.Minute)}}
 	fuzzAnnex(f, annex{roll: roll.Copy{IsLearnt: true, Entries: entries}}, func(t *testing.T, a annex) {
 		r := roll.New(annexTime, self)
-		r.Seen(annexTime, self, "a", memAddr(1))
+		r.Seen(annexTime, self, "a", memAddr(1), roll.Unmarked)
 		r.Merge(annexTime, a.roll)
 		if e, ok := r.Get(self); !ok || e.HasLeft() {
 			t.Errorf("a running member was struck off its own roll: %+v", e)

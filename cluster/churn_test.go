@@ -103,7 +103,7 @@ func (c *churn) join(addr netip.AddrPort) *simMember {
 	m := &simMember{name: fmt.Sprintf("fencepost-7d9c5b6f4-%05d", c.counts["joins"]), addr: addr}
 	binary.BigEndian.PutUint64(m.boot[:], c.rnd.Uint64())
 	m.roll = roll.New(c.now, m.boot)
-	m.roll.Seen(c.now, m.boot, m.name, m.addr)
+	m.roll.Seen(c.now, m.boot, m.name, m.addr, roll.Unmarked)
 	if len(c.members) > 0 {
 		s := c.pick(c.members)
 		// Who joins a member that is cut off shares its fate: the operator's side cannot know of it.
@@ -245,8 +245,8 @@ func (c *churn) resume() {
 // meet has a member and its contacts see each other alive.
 func (c *churn) meet(m *simMember) {
 	for _, o := range c.contacts(m) {
-		m.roll.Seen(c.now, o.boot, o.name, o.addr)
-		o.roll.Seen(c.now, m.boot, m.name, m.addr)
+		m.roll.Seen(c.now, o.boot, o.name, o.addr, roll.Unmarked)
+		o.roll.Seen(c.now, m.boot, m.name, m.addr, roll.Unmarked)
 	}
 }
 

@@ -47,6 +47,9 @@ type Config struct {
 	ServerLimit int   // fleet_max_server_connections; 0: none
 	Pools       Pools // may be nil if there is never a ServerLimit
 
+	// HasUnmonitoredHosts is set if a host has the role any. The member has no mark there, so the others never write it off.
+	HasUnmonitoredHosts bool
+
 	// What follows has defaults.
 	Orders    *Orders       // of this process: empty ones
 	Boot      evidence.Boot // drawn at random
@@ -84,9 +87,15 @@ func (c Config) Check() error {
 	return errors.Join(errs...)
 }
 
+// NewBoot draws the identifier of a run.
+func NewBoot() (boot evidence.Boot) {
+	_, _ = rand.Read(boot[:]) // never fails: see crypto/rand
+	return boot
+}
+
 func (c Config) withDefaults() Config {
 	if (c.Boot == evidence.Boot{}) {
-		_, _ = rand.Read(c.Boot[:]) // never fails: see crypto/rand
+		c.Boot = NewBoot()
 	}
 	if c.Orders == nil {
 		c.Orders = &Orders{}
@@ -195,6 +204,8 @@ func (c Config) list() *memberlist.Config {
 	m.GossipInterval, m.GossipNodes = 100*time.Millisecond, 4
 	m.PushPullInterval = 10 * time.Second
 	m.ProbeInterval, m.ProbeTimeout = 500*time.Millisecond, 250*time.Millisecond
+	// Nobody confirms a suspicion after several members have died at once. With the default of 6, the survivor would wait for 12 s.
+	m.SuspicionMaxTimeoutMult = 2
 	m.TCPTimeout = streamTimeout
 	m.DeadNodeReclaimTime = time.Second
 	m.EnableCompression = false

@@ -13,6 +13,7 @@ import (
 	"fencepost/cluster/drift"
 	"fencepost/cluster/evidence"
 	"fencepost/cluster/quota"
+	"fencepost/cluster/roll"
 	"fencepost/internal/guard"
 )
 
@@ -53,8 +54,12 @@ type durable struct {
 	waitUntil   time.Time
 	awaitsPause bool             // it started during a switchover, and is not ready before waitUntil
 	expected    []netip.AddrPort // members of before a restart of the process
+	expectedAt  time.Time        // when the last of them was added
 	configured  *Configure
 	requestID   uint64
+
+	search   roll.Search
+	lookedAt time.Time // when the shards were last asked for the marks
 
 	ledger          *quota.Ledger
 	shareGeneration uint64
@@ -66,7 +71,8 @@ type subscriber struct {
 	to    *actor.PID
 	ready bool // it got Ready
 	// members are those that it was told of last.
-	members Members
+	members   Members
+	lacksMark bool // see SetMarking
 }
 
 // fleet is the actor.
@@ -146,6 +152,10 @@ func (f *fleet) receiveOthers(ctx actor.Context, now time.Time) {
 		f.publishFloorClaim(ctx, now, msg)
 	case *ForgetOrdered:
 		f.forgetOrdered(now, msg)
+	case *SetMarking:
+		f.setMarking(msg)
+	case *MarksSeen:
+		f.marksSeen(now, msg.Look)
 	case *CancelFor:
 		f.cancelFor(now, msg)
 	case *Operate:
@@ -194,7 +204,7 @@ func (f *fleet) WhileDown(ctx actor.Context) (keep bool) {
 		}
 	case *Close, *closed:
 		ctx.Stop(ctx.Self())
-	case *Publish, *PublishSummary, *pinged: // They are repeated.
+	case *Publish, *PublishSummary, *MarksSeen, *pinged: // They are repeated.
 	case *Operate: // Its sender has a time limit, after which the operation must not begin.
 	default:
 		return true
@@ -225,6 +235,7 @@ func (f *fleet) started(ctx actor.Context, now time.Time) {
 		f.waitUntil = now.Add(f.cfg.JoinWait)
 	}
 	f.configure(now)
+	f.announceMarking()
 	f.storeMeta()
 	for _, m := range f.roster.others() { // of before a restart: those who are still there will be seen again
 		f.roster.gone(now, m.node.name)
@@ -250,6 +261,7 @@ func (f *fleet) configure(now time.Time) {
 	}
 	f.cfg.Join, f.cfg.Size, f.cfg.Fence = c.Join, c.Size, c.Fence
 	f.cfg.ServerLimit = c.ServerLimit
+	f.cfg.HasUnmonitoredHosts = c.HasUnmonitoredHosts
 	setKeys(f.keys, c.Keys)
 	f.rounds.hurry(now)
 }
@@ -311,7 +323,9 @@ func (f *fleet) tick(ctx actor.Context, now time.Time, msg *tick) {
 	f.retryEarlyCancels(now)
 	f.store.locked(func(t *evidence.Table) { t.Expire(now) })
 	f.roster.expire(now)
+	f.announceMarking() // A reload may have changed the shards.
 	f.tickRoll(now)
+	f.lookForMarks(ctx, now)
 	members := f.membership()
 	for _, subs := range f.subscribers {
 		for _, s := range subs {

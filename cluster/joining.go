@@ -26,7 +26,14 @@ func (f *fleet) joinAgain(now time.Time) {
 		return
 	}
 	f.joining = true
-	alive, dead := f.roster.addresses()
+	if f.ready && (f.joined || now.Sub(f.expectedAt) > expectFor) {
+		f.expected = nil
+	}
+	alive := f.roster.reached()
+	var dead []netip.AddrPort
+	for _, m := range f.unheard() {
+		dead = append(dead, m.node.addr)
+	}
 	if now.Before(f.rounds.lookup) {
 		f.link.join(f.cfg, nil, alive, slices.Concat(dead, f.expected, f.missing))
 		f.rounds.next = f.rounds.lookup
@@ -99,8 +106,12 @@ func (c *Config) alone(expected []netip.AddrPort) bool {
 	return len(c.Join) == 0 && c.Size <= 1 && len(expected) == 0
 }
 
-// maxExpected bounds what state files may say of members.
-const maxExpected = 256
+const (
+	// maxExpected bounds what state files may say of members.
+	maxExpected = 256
+	// expectFor is how long a member that finds nobody goes on calling their former addresses, which may belong to another fleet by now.
+	expectFor = time.Minute
+)
 
 // expect records where members were reached before a restart. A member whose settings name none to join looks for them there, and waits for
 // them like for those of its settings.
@@ -108,6 +119,7 @@ func (f *fleet) expect(now time.Time, members []netip.AddrPort) {
 	for _, a := range members {
 		if !slices.Contains(f.expected, a) && len(f.expected) < maxExpected {
 			f.expected = append(f.expected, a)
+			f.expectedAt = now
 			f.rounds.hurry(now)
 			f.arm(now)
 		}
@@ -120,7 +132,9 @@ func (f *fleet) expect(now time.Time, members []netip.AddrPort) {
 
 // sendMembers tells a shard where the other members are, and how many there have to be, if that is new to it.
 func (s *subscriber) sendMembers(ctx actor.Context, m Members) {
-	isSameRun := func(a, b roll.Entry) bool { return a.Boot == b.Boot && a.Changes == b.Changes }
+	isSameRun := func(a, b roll.Entry) bool {
+		return a.Boot == b.Boot && a.Changes == b.Changes && a.Marking == b.Marking
+	}
 	if m.Quorum != s.members.Quorum || !slices.Equal(s.members.Addrs, m.Addrs) || !slices.EqualFunc(s.members.Missing, m.Missing, isSameRun) {
 		s.members = m
 		ctx.Send(s.to, &m)
@@ -129,7 +143,8 @@ func (s *subscriber) sendMembers(ctx actor.Context, m Members) {
 
 func (f *fleet) membership() Members {
 	missing, _ := f.absent()
-	return Members{Addrs: f.roster.reached(), Quorum: f.quorum(), Missing: missing}
+	writtenOff := slices.DeleteFunc(f.sought(), func(e roll.Entry) bool { return !e.HasLeft() })
+	return Members{Addrs: f.roster.reached(), Quorum: f.quorum(), Missing: append(missing, writtenOff...)}
 }
 
 func (f *fleet) sayReady(ctx actor.Context, s *subscriber) {

@@ -185,26 +185,6 @@ func (r *roster) reached() (addrs []netip.AddrPort) {
 	return slices.Compact(addrs)
 }
 
-// unheard are the members that are thought dead, the last ones that were heard of.
-func (r *roster) unheard() []*member {
-	all := slices.DeleteFunc(r.sorted(), func(m *member) bool { return m.state != Dead })
-	slices.SortStableFunc(all, func(a, b *member) int { return b.since.Compare(a.since) })
-	return all[:min(len(all), maxUnheard)]
-}
-
-// addresses are those of members that are alive, and of those that did not say goodbye.
-func (r *roster) addresses() (alive, dead []netip.AddrPort) {
-	for _, m := range r.sorted() {
-		switch {
-		case m.state == Alive:
-			alive = append(alive, m.node.addr)
-		case m.state == Dead:
-			dead = append(dead, m.node.addr)
-		}
-	}
-	return alive, dead
-}
-
 // name of an observer, for people.
 func (r *roster) name(b evidence.Boot) string {
 	if m := r.byBoot[b]; m != nil {

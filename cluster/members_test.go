@@ -76,8 +76,8 @@ func TestThoseWhoAreGone(t *testing.T) {
 		}
 	}
 	r.expire(now)
-	if _, dead := r.addresses(); len(dead) != maxGone || r.byName[fmt.Sprintf("m%d@0", 2*maxGone-1)] == nil || r.alive() != 1 {
-		t.Errorf("%d that are gone, %d alive", len(dead), r.alive())
+	if len(r.byName)-r.alive() != maxGone || r.byName[fmt.Sprintf("m%d@0", 2*maxGone-1)] == nil || r.alive() != 1 {
+		t.Errorf("%d that are gone, %d alive", len(r.byName)-r.alive(), r.alive())
 	}
 	r.expire(now.Add(rememberGone + time.Second))
 	if len(r.byName) != 1 || len(r.byBoot) != 1 {

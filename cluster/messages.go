@@ -51,6 +51,13 @@ type (
 		At      time.Time
 		Started time.Time // of the server; zero if unknown
 	}
+	// SetMarking says whether a monitor of a shard that has subscribed could not mark its connection. Nothing answers.
+	SetMarking struct {
+		Shard     string
+		LacksMark bool
+	}
+	// MarksSeen answers LookForMarks, once for each server that could be queried.
+	MarksSeen struct{ Look roll.Look }
 )
 
 // ForgetOrdered is a FORGET: to the fleet from the shard where it was given, and from the fleet to subscribers.
@@ -81,9 +88,11 @@ type (
 	Members struct {
 		Addrs  []netip.AddrPort
 		Quorum int
-		// Missing are for the state file, because all members that know of them may restart at once.
+		// Missing are for the state file, because all members that know of them may restart at once. Those that were written off follow.
 		Missing []roll.Entry
 	}
+	// LookForMarks asks a shard for MarksSeen. It is repeated for as long as a member is sought.
+	LookForMarks struct{}
 	// Ready says that the shard may grant writes, as far as the fleet is concerned. It is sent once to each subscriber, after
 	// what was known by then. Joined: some other member was heard; else JoinWait is over, or there is no member to join.
 	Ready struct{ Joined bool }
@@ -174,9 +183,10 @@ type (
 		Join []string
 		Keys [][]byte
 		Size int
-		// Fence: see Config.
-		Fence       bool
-		ServerLimit int
+		// These are as in Config.
+		Fence               bool
+		ServerLimit         int
+		HasUnmonitoredHosts bool
 	}
 	// Describe asks for a Description. Reply must have room for it.
 	Describe struct{ Reply chan<- *Description }

@@ -20,6 +20,7 @@ type meta struct {
 
 	SharesLimit     bool   // It has fleet_max_server_connections, and reads notes.
 	SharesFindings  bool   // It sends and reads summaries.
+	IsMarked        bool   // All its servers show its mark while it is connected to them.
 	Alike           uint64 // is the digest of SetSettings.Alike; 0: not told
 	HasRandomPeerID bool
 	// FormerPeerIDs are the numbers that it has given up after collisions, the latest first. Unused places are 0.
@@ -34,6 +35,9 @@ const flagSharesLimit = 0x40
 
 // flagSharesFindings stands for SharesFindings. With it, Alike comes last.
 const flagSharesFindings = 0x20
+
+// flagMarked stands for IsMarked.
+const flagMarked = 0x10
 
 // The longest texts, in bytes.
 const (
@@ -60,6 +64,9 @@ func (m meta) encode() []byte {
 	}
 	if m.SharesFindings {
 		flags |= flagSharesFindings
+	}
+	if m.IsMarked {
+		flags |= flagMarked
 	}
 	b = append(b, flags)
 	for _, t := range []struct {
@@ -91,6 +98,7 @@ func decodeMeta(b []byte) (m meta, err error) {
 	flags := in.u8()
 	m.Draining = flags&1 != 0
 	m.SharesLimit = flags&flagSharesLimit != 0
+	m.IsMarked = flags&flagMarked != 0
 	m.HasRandomPeerID = flags&flagRandomPeerID != 0
 	m.Member, m.Version, m.Admin = in.text(int(in.u8())), in.text(int(in.u8())), in.text(int(in.u8()))
 	if m.HasRandomPeerID {

@@ -153,11 +153,17 @@ func (f *fleet) spread(now time.Time, r evidence.Record, urgent bool) {
 	if f.merge(now, r) != evidence.News {
 		return
 	}
-	to := f.roster.unheard()
+	to := f.lastUnheard()
 	if urgent {
 		to = append(to, f.roster.others()...)
 	}
 	f.direct(now, to, r.Key)
+}
+
+// lastUnheard are the silent members that evidence is still sent to.
+func (f *fleet) lastUnheard() []*member {
+	all := f.unheard()
+	return all[:min(len(all), maxUnheard)]
 }
 
 // direct sends a register to members at once. A lost packet is made up for by gossip, or by the next one.
@@ -182,7 +188,7 @@ func (f *fleet) direct(now time.Time, members []*member, key evidence.Key) {
 func (f *fleet) forgetOrdered(now time.Time, msg *ForgetOrdered) {
 	o := msg.ForgetOrdered
 	if r, ok := evidence.NewOrdered(f.own(msg.Shard), o.Generation, o.Order, o.At); ok && f.merge(now, r) == evidence.News {
-		f.direct(now, append(f.roster.unheard(), f.roster.others()...), r.Key)
+		f.direct(now, append(f.lastUnheard(), f.roster.others()...), r.Key)
 	}
 }
 
@@ -193,7 +199,7 @@ func (f *fleet) generation(ctx actor.Context, now time.Time, shard string, gener
 	if !ok || f.merge(now, r) != evidence.News {
 		return
 	}
-	f.direct(now, append(f.roster.unheard(), f.roster.others()...), r.Key)
+	f.direct(now, append(f.lastUnheard(), f.roster.others()...), r.Key)
 	to := slices.DeleteFunc(slices.Clone(f.subscribers[shard]), func(s *subscriber) bool { return s == except })
 	f.deliver(ctx, shard, r, to)
 }

@@ -30,6 +30,20 @@ func (f *fleet) absent() (missing []roll.Entry, unknown int) {
 	return missing, unknown
 }
 
+// unheard are the members that have fallen silent and have not left, the latest first. The address of one that has left may soon belong
+// to another fleet.
+func (f *fleet) unheard() []*member {
+	missing, _ := f.absent()
+	var all []*member
+	for _, e := range missing {
+		if m := f.roster.byBoot[e.Boot]; m != nil {
+			all = append(all, m)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b *member) int { return b.since.Compare(a.since) })
+	return all
+}
+
 // fullSize is the most members that count, given how many are heard. Beyond fleet_size, a missing member counts only until another takes
 // its place. Otherwise a series of crashes would outnumber a healthy fleet.
 func (f *fleet) fullSize(heard int) int { return max(f.cfg.Size, heard+f.roster.vacancies) }
@@ -52,8 +66,12 @@ func (f *fleet) quorum() int {
 func (f *fleet) noteContacts(now time.Time) {
 	f.store.withRoll(func(r *roll.Roll) {
 		for _, m := range f.roster.byName {
+			marking := roll.Unmarked
+			if m.IsMarked {
+				marking = roll.Marked
+			}
 			if m.state == Alive {
-				r.Seen(now, m.Boot, m.Member, m.node.addr)
+				r.Seen(now, m.Boot, m.Member, m.node.addr, marking)
 			}
 		}
 		r.Expect(f.cfg.Size)

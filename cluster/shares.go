@@ -67,7 +67,8 @@ func (f *fleet) share(now time.Time) {
 }
 
 // sharers are the runs on the roll that may have connections. Two live runs of one name both count, as in a restart on the same port.
-// A missing run counts only until another has its name or its place. Otherwise each crash of a pod would take a share away for an hour.
+// A missing run whose mark has been seen is running, and keeps its share. Where the mark does not tell, a missing run counts only until
+// another has its name or its place. Otherwise each crash of such a pod would take a share away for an hour.
 func (f *fleet) sharers() quota.Fleet {
 	all := quota.Fleet{Limit: f.cfg.ServerLimit, IsJoining: !f.ready && !f.joined}
 	var entries []roll.Entry
@@ -81,16 +82,20 @@ func (f *fleet) sharers() quota.Fleet {
 			heard++
 		}
 	}
+	replaceable := 0
 	for _, e := range entries {
 		switch {
 		case f.isInContact(e.Boot):
 			all.Others = append(all.Others, quota.Member{Boot: e.Boot, CanAnswer: f.roster.byBoot[e.Boot].SharesLimit})
+		case !f.search.SeenAt(e.Boot).IsZero():
+			all.Others = append(all.Others, quota.Member{Boot: e.Boot})
 		case !isCounted[e.Name]:
 			isCounted[e.Name] = true
+			replaceable++
 			all.Others = append(all.Others, quota.Member{Boot: e.Boot})
 		}
 	}
-	all.Replaced = max(0, 1+len(all.Others)-f.fullSize(heard))
+	all.Replaced = min(replaceable, max(0, 1+len(all.Others)-f.fullSize(heard)))
 	return all
 }
 

@@ -31,11 +31,21 @@ func (s *Fencepost) fleetConfig(f *config.Fleet, process *config.Fencepost) (clu
 	c := cluster.Config{Name: f.Name, Member: member, PeerID: uint32(process.PeerID), Version: s.version, AdminAddr: process.AdminHTTP, Bind: bind, Advertise: advertise,
 		Join: f.Join, Keys: f.Keys(), JoinWait: f.JoinWait, Size: f.Size, Fence: f.Isolated == config.IsolatedFence, Orders: &s.orders, Log: s.log}
 	c.ServerLimit, c.Pools = f.MaxServerConnections, fleetPools{s.budgets}
+	c.Boot = cluster.NewBoot()
 	if c.PeerID == 0 {
 		c.PeerID = cluster.RandomPeerID()
 		c.Renumbered = func(peerID uint32) { s.tree.frontendDeps.PeerID.Store(peerID) }
 	}
 	return c, c.Check()
+}
+
+func hasUnmonitoredHosts(cfg *config.Config) bool {
+	for _, section := range cfg.Shards {
+		if !section.HasRoles() {
+			return true
+		}
+	}
+	return false
 }
 
 // spawnFleet starts the fleet's actor, if there is a fleet: before the shards, which ask it.
@@ -130,7 +140,7 @@ func (s *Fencepost) reloadFleet(cfg *config.Config) {
 	}
 	f := cfg.Fleet
 	s.system.Root.Send(s.tree.fleet, &cluster.Configure{Join: f.Join, Keys: f.Keys(), Size: f.Size, Fence: f.Isolated == config.IsolatedFence,
-		ServerLimit: f.MaxServerConnections})
+		ServerLimit: f.MaxServerConnections, HasUnmonitoredHosts: hasUnmonitoredHosts(cfg)})
 	s.system.Root.Send(s.tree.fleet, settingsToCompare(cfg))
 }
 

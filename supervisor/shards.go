@@ -9,6 +9,7 @@ import (
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/health"
+	"fencepost/cluster/roll"
 	"fencepost/internal/config"
 )
 
@@ -69,6 +70,9 @@ func (t *tree) spawnShard(ctx actor.Context, sh *shard.Shard) {
 	cfg := t.s.config.Load()
 	c := shard.ActorConfig{Shard: sh, Observer: t.s.boot, Fleet: t.fleet, Log: t.s.log, Tracer: t.s.tracer, Lanes: func() []*actor.PID { return t.lanes }}
 	c.Room = t.s.room
+	if t.fleet != nil {
+		c.Mark = roll.MarkOf(t.s.sockets.fleet.Boot)
+	}
 	if section := cfg.Shards[sh.Name]; section != nil && section.HasRoles() {
 		c.Settings = shardSettings(t.s, cfg, section)
 	}

@@ -149,6 +149,7 @@ func (b *sockets) listenFleet(s *Fencepost, cfg *config.Config) error {
 	if err != nil {
 		return fmt.Errorf("fleet: %w", err)
 	}
+	c.HasUnmonitoredHosts = hasUnmonitoredHosts(cfg)
 	if b.fleet, b.gossip, err = c.Bound(); err != nil {
 		return fmt.Errorf("%w %s: %w", ErrFleetBind, c.Bind, err)
 	}

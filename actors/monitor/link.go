@@ -43,16 +43,22 @@ type link struct {
 	release func() bool // stops the watch over the owner's life
 
 	isHotStandby bool // by the server's last report of in_hot_standby
+
+	isMarked, mayNotListMarks bool
 }
 
-// connect dials and logs in. It blocks until that is done or has failed, at the latest for Config.Limit and one query. The end of life
+// connect dials and logs in. It blocks until that is done or has failed, at the latest for Config.Limit and two queries. The end of life
 // ends it, and later closes the link.
 func connect(life context.Context, cfg *Config, lateness *lateness) (*link, *failure) {
 	l, f := authenticate(life, cfg, lateness)
 	if f != nil {
 		return nil, f
 	}
-	if f := l.choose(); f != nil {
+	f = l.choose(cfg.Mark != 0)
+	if f == nil && cfg.Mark != 0 {
+		f = l.mark(cfg.Mark)
+	}
+	if f != nil {
 		l.close()
 		return nil, f
 	}

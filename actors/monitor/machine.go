@@ -52,7 +52,8 @@ type machine struct {
 	lateTold  bool
 	again     bool // ProbeNow came after the last probe was sent
 
-	borrowed *failure // why the connection has a pool's login; nil: it has the monitor's own
+	borrowed  *failure // why the connection has a pool's login; nil: it has the monitor's own
+	lacksMark bool     // see State
 }
 
 // What there is to do: dial, ask, or send a message to the shard.
@@ -72,6 +73,7 @@ func (*Lost) effect()     {}
 func (*Refused) effect()  {}
 func (*Failed) effect()   {}
 func (*State) effect()    {}
+func (*Marks) effect()    {}
 
 // start makes the first attempt.
 func (m *machine) start(now time.Time) []effect { return m.dial(now) }
@@ -251,7 +253,7 @@ func (m *machine) enter(effects []effect, k Kind, f *failure) []effect {
 		return effects
 	}
 	m.kind = k
-	s := &State{Host: m.host, Kind: k}
+	s := &State{Host: m.host, Kind: k, LacksMark: m.lacksMark}
 	if f != nil {
 		s.Code, s.Err = f.code, f.err
 	}

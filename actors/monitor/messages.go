@@ -31,6 +31,8 @@ type (
 		// that a host with slow logins is still watched most of the time.
 		Routine bool
 	}
+	// ListMarks asks for Marks. Nothing answers while the monitor has no marked connection, or if the server refuses the query.
+	ListMarks struct{}
 	// Close ends the monitor: it closes its connection and stops. Its parent gets Terminated.
 	Close struct{}
 )
@@ -87,6 +89,14 @@ type (
 		Kind Kind
 		Code string
 		Err  error // nil with Connecting; with Up, why the monitor has borrowed a pool's login, if it has
+		// LacksMark says that the latest connection could not take Config.Mark.
+		LacksMark bool
+	}
+	// Marks are those that the server has shown, of this process and of others.
+	Marks struct {
+		Host  role.Host
+		Asked time.Time
+		Marks []int32
 	}
 )
 
@@ -128,6 +138,8 @@ type (
 		began    time.Time // of the attempt that has succeeded, which may be one that was reported as late before
 		failed   *failure
 		borrowed *failure // what became of the monitor's own login, if a pool's got in
+
+		lacksMark bool
 	}
 	// letGo: the connection works, and is to be given up for a new one.
 	letGo struct {
@@ -169,6 +181,7 @@ type (
 )
 
 // IgnoreDeadLetterLogging: what arrives while the actor ends is not wanted any more.
+func (*Marks) IgnoreDeadLetterLogging()   {}
 func (tick) IgnoreDeadLetterLogging()     {}
 func (dialed) IgnoreDeadLetterLogging()   {}
 func (letGo) IgnoreDeadLetterLogging()    {}

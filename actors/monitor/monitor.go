@@ -38,6 +38,8 @@ type Config struct {
 	Refusals *auth.Refusals
 	// Room hears how the monitor's own logins end, so that the pools make way at a full server. It may be nil.
 	Room *room.Room
+	// Mark is this process's in a fleet (marks.go), and otherwise 0.
+	Mark int32
 	// Dial connects, as net.Dialer.DialContext does; nil: that, without keep-alive.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
@@ -108,6 +110,11 @@ func (m *monitor) Receive(ctx actor.Context) {
 		m.started(ctx, now)
 	case *ProbeNow:
 		m.execute(ctx, now, m.machine.probeNow(now))
+	case *ListMarks:
+		m.worker.mustListMarks.Store(true)
+		m.execute(ctx, now, m.machine.probeNow(now))
+	case *Marks:
+		m.execute(ctx, now, []effect{msg})
 	case *Mode:
 		m.cfg.Mode = *msg
 		m.worker.unused.Store(msg.Unused)
@@ -177,6 +184,7 @@ func (m *monitor) dialed(ctx actor.Context, now time.Time, msg dialed) {
 	}
 	m.listen()
 	m.machine.borrowed = msg.borrowed
+	m.machine.lacksMark = msg.lacksMark
 	m.machine.dialedAt = msg.began
 	m.execute(ctx, now, m.machine.connected(now))
 }

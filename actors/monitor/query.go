@@ -25,11 +25,13 @@ const askAgain = 5 * time.Second
 const maxMessages = 100
 
 // choose finds out which query the server needs. In the same round trip it gives the session the settings that the prepared probe
-// relies on.
-func (l *link) choose() *failure {
-	settings := ownsql.SessionSettings(l.pid,
-		ownsql.Setting{Name: "default_transaction_isolation", Value: "read committed"},
-		ownsql.Setting{Name: "role", Value: "none"})
+// and a mark rely on.
+func (l *link) choose(getsMark bool) *failure {
+	own := []ownsql.Setting{{Name: "default_transaction_isolation", Value: "read committed"}, {Name: "role", Value: "none"}}
+	if getsMark {
+		own = append(own, ownsql.MarkKeepalives...)
+	}
+	settings := ownsql.SessionSettings(l.pid, own...)
 	row, sqlError, f := l.exec(settings + ";" + role.AuroraCheck)
 	if sqlError != nil && role.DeniesAuroraCheck(sqlError.Code, sqlError.Message) {
 		row, sqlError, f = l.exec(settings)

@@ -24,6 +24,8 @@ type worker struct {
 	unused atomic.Bool // Mode.Unused: the actor sets it, knock reads it
 	// mayPing is set by the actor before it ends a watch.
 	mayPing atomic.Bool
+	// mustListMarks is set by the actor. The marks are listed after the next probe, so that they do not delay its answer.
+	mustListMarks atomic.Bool
 
 	rejected bool               // the last login was
 	database string             // in which the monitor's own login succeeded last
@@ -70,6 +72,11 @@ func (w *worker) do(j job) any {
 	if j.hold == nil {
 		w.close()
 		return w.dial()
+	}
+	if w.mustListMarks.Swap(false) {
+		if lost := w.listMarks(); lost != nil {
+			return dropped{w, lost}
+		}
 	}
 	if f := w.link.watch(j.hold); f != nil {
 		return dropped{w, f}
@@ -166,7 +173,7 @@ func (w *worker) conclude(a *attempt) dialed {
 	if a.failed != nil {
 		guard.Go(w.fail, func() { w.tryOwn(a.life) })
 	}
-	return dialed{by: w, began: a.began, borrowed: a.failed}
+	return dialed{by: w, began: a.began, borrowed: a.failed, lacksMark: w.cfg.Mark != 0 && !a.link.isMarked}
 }
 
 // discard closes a connection that was lost. A query that was not answered may still hang in the server: it is cancelled

@@ -171,6 +171,7 @@ func (a *decider) ticked(now time.Time) {
 		a.watchNames()
 	}
 	a.reconcileMonitors(now)
+	a.tellMarking() // A host may have gone.
 	a.namesakes.compare(a, now)
 	a.sources.reconcile()
 	a.stale = true // bans end, and answers age

@@ -25,6 +25,7 @@ type peers struct {
 	claimed      map[role.Host]claimed // told to the others: who was seen on the floor
 	hasNewClaims bool                  // the judge may have adopted claims that the record lacks
 	judges       bool                  // there is something of others to judge
+	lacksMark    bool                  // what the fleet was told last; see tellMarking
 
 	ownOrderAt    time.Time // when the last FORGET was given on this member's own console
 	tookOverAt    time.Time // when another member's generation was last adopted

@@ -38,6 +38,9 @@ type watched struct {
 	rests     bool // it is asked seldom, or has not answered since it was: see rest
 	// refusedBesideLiving is set when the monitor's reconnect was refused while other connections to the host lived, until it is answered again.
 	refusedBesideLiving bool
+	// wasLost is set once the monitor has lost a connection unexpectedly. Those of other members may have ended with it.
+	wasLost   bool
+	lacksMark bool // see monitor.State
 }
 
 // noteError takes the monitor's latest error, or nil.
@@ -150,6 +153,7 @@ func (m *monitors) config(h election.HostConfig, login monitorLogin) monitor.Con
 func (m *monitors) start(ctx actor.Context, h election.HostConfig, login monitorLogin) *actor.PID {
 	c := m.config(h, login)
 	c.Room = m.cfg.Room
+	c.Mark = m.cfg.Mark
 	if named(HostSetting{Addr: h.Name, Role: h.Role}) {
 		c.Names, c.Name = m.names, h.Name
 	}

@@ -5,7 +5,8 @@
 //
 //	unknown --a member is in contact with it--> present
 //	present --it says goodbye, an operator dismisses it, or another run answers at its address--> left
-//	left    --it answers again--> present
+//	present --the servers do not show its mark--> left, and written off
+//	left    --it answers again, or it was written off and its mark comes back--> present
 //	any     --nobody has been in contact with it for an hour--> unknown
 //
 // Members always exchange the whole roll. So whoever learns that a member has left also learns who had joined through that member.
@@ -43,8 +44,21 @@ type Entry struct {
 	// Changes counts how often the run has left or returned. The entry with the higher count is the later one.
 	Changes uint32
 	// At is when it left, or else when some member was last in contact with it.
-	At time.Time
+	At      time.Time
+	Marking Marking
 }
+
+// Marking says whether the absence of a run's mark shows that it has ended. The values travel between members.
+type Marking uint8
+
+const (
+	// MarkingUntold is that of an entry which a member of version 0.5 has passed on.
+	MarkingUntold Marking = iota
+	// Marked is a run that marks all its servers. If it has left, it was written off by that.
+	Marked
+	// Unmarked is an older release, a run that could not mark, or one that has left in another way.
+	Unmarked
+)
 
 // HasLeft reports whether the run is known to write no more.
 func (e Entry) HasLeft() bool { return e.Changes%2 == 1 }
@@ -71,12 +85,13 @@ func New(now time.Time, self evidence.Boot) *Roll {
 }
 
 // Seen notes that a run counts as alive. That may be old news, so it does not bring back a run that has left.
-func (r *Roll) Seen(now time.Time, boot evidence.Boot, name string, addr netip.AddrPort) {
+func (r *Roll) Seen(now time.Time, boot evidence.Boot, name string, addr netip.AddrPort, marking Marking) {
 	e := r.find(boot)
 	if e == nil {
-		r.add(Entry{Boot: boot, Name: name, Addr: addr, At: now})
+		r.add(Entry{Boot: boot, Name: name, Addr: addr, At: now, Marking: marking})
 	} else if !e.HasLeft() {
 		e.At = now
+		e.Marking = marking
 	}
 }
 
@@ -109,6 +124,23 @@ func (r *Roll) Leave(now time.Time, boot evidence.Boot) {
 	if e := r.find(boot); e != nil && !e.HasLeft() {
 		e.Changes++
 		e.At = now
+		e.Marking = Unmarked
+	}
+}
+
+// WriteOff is Leave for a run whose mark is gone. Unlike an operator's word, that holds only until Recall.
+func (r *Roll) WriteOff(now time.Time, boot evidence.Boot) {
+	if e := r.find(boot); e != nil && !e.HasLeft() {
+		e.Changes++
+		e.At = now
+	}
+}
+
+// Recall makes a run that was written off missing again.
+func (r *Roll) Recall(now time.Time, boot evidence.Boot) {
+	if e := r.find(boot); e != nil && e.HasLeft() {
+		e.Changes++
+		e.At = now
 	}
 }
 
@@ -122,7 +154,7 @@ func (r *Roll) SayGoodbye(now time.Time) {
 func (r *Roll) DismissUnknown(now time.Time, name string) {
 	digest := sha256.Sum256([]byte(name))
 	boot := evidence.Boot(digest[:])
-	r.Seen(now, boot, name, netip.AddrPort{})
+	r.Seen(now, boot, name, netip.AddrPort{}, Unmarked)
 	r.Leave(now, boot)
 }
 
@@ -135,13 +167,24 @@ func (r *Roll) Merge(now time.Time, other Copy) (isCorrected bool) {
 		switch {
 		case own == nil && now.Sub(e.At) < Patience:
 			r.add(e)
-		case own != nil && cmp.Or(cmp.Compare(e.Changes, own.Changes), e.At.Compare(own.At)) > 0:
-			*own = e
+		case own != nil:
+			*own = later(*own, e)
 		}
 	}
 	isCorrected = r.Answered(now, r.self)
 	r.trim()
 	return isCorrected
+}
+
+// later returns the later of two entries of a run. It keeps a Marking that the way through an older member has lost.
+func later(a, b Entry) Entry {
+	if cmp.Or(cmp.Compare(b.Changes, a.Changes), b.At.Compare(a.At)) > 0 {
+		a, b = b, a
+	}
+	if a.Changes == b.Changes {
+		a.Marking = cmp.Or(a.Marking, b.Marking)
+	}
+	return a
 }
 
 // Expect ends the wait for fleet_size members, if that many are on the roll.

@@ -38,10 +38,10 @@ func TestMergeInAnyOrder(t *testing.T) {
 
 func TestOnlyALaterAnswerUndoesAGoodbye(t *testing.T) {
 	r := New(now, self)
-	r.Seen(now, other, "b", addr)
+	r.Seen(now, other, "b", addr, Unmarked)
 	r.Leave(now, other)
 	r.Answered(now.Add(time.Second), other)
-	r.Seen(now.Add(time.Minute), other, "b", addr)
+	r.Seen(now.Add(time.Minute), other, "b", addr, Unmarked)
 	if missing(r) != 0 {
 		t.Error("old news has brought it back")
 	}
@@ -54,7 +54,7 @@ func TestOnlyALaterAnswerUndoesAGoodbye(t *testing.T) {
 func TestAnAddressReplacesARunAndANameDoesNot(t *testing.T) {
 	for earlier, want := range map[netip.AddrPort]int{addr: 0, netip.MustParseAddrPort("10.0.0.2:7946"): 1} {
 		r := New(now, self)
-		r.Seen(now, self, "a", addr)
+		r.Seen(now, self, "a", addr, Unmarked)
 		r.Merge(now, Copy{Entries: []Entry{{Boot: other, Name: "a", Addr: earlier, At: now}}})
 		if got := missing(r); got != want {
 			t.Errorf("after a run at %s, %d are missing", earlier, got)
@@ -64,7 +64,7 @@ func TestAnAddressReplacesARunAndANameDoesNot(t *testing.T) {
 
 func TestDeparturesCrowdNoMissingMemberOut(t *testing.T) {
 	r := New(now, self)
-	r.Seen(now.Add(-time.Minute), other, "b", addr)
+	r.Seen(now.Add(-time.Minute), other, "b", addr, Unmarked)
 	for i := range 2 * MaxLeft {
 		r.Merge(now, Copy{Entries: []Entry{{Boot: evidence.Boot{byte(i), byte(i >> 8)}, Changes: 1, At: now}}})
 	}

@@ -35,7 +35,7 @@ type Record struct {
 	Forks     Set[Fork]        `json:"forks,omitempty"`
 	// Members are the last addresses of the fleet's other members.
 	Members Set[Member] `json:"members,omitempty"`
-	// Missing are the members that may be writing unseen.
+	// Missing are the members that may be writing unseen, and those that were written off lately.
 	Missing Set[Absentee] `json:"missing_members,omitempty"`
 	Notice  *Notice       `json:"notice,omitempty"`
 	Lost    lost.List     `json:"lost,omitempty"`

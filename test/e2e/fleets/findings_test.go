@@ -87,8 +87,9 @@ func TestOthersExplainAFullPool(t *testing.T) {
 	}
 	othersLeadWith(t, l, "On m2: Clients of database transaction wait: the pool is held by slow queries", "!pg_sleep",
 		`1. The settings differ: default_pool_size is "1" on m2`, "!The members' settings differ")
-	Must(t, l.Members[1].Kill())
+	Freeze(t, l.Members[1])
 	othersLeadWith(t, l, "The fleet has 2 of 3 members", "!slow queries")
+	Must(t, l.Members[1].Kill())
 }
 
 func TestOthersGiveTheCommandsThatEndAPause(t *testing.T) {
