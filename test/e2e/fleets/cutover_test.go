@@ -1,12 +1,14 @@
 package fleets
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"strings"
 	"testing"
 
 	"fencepost/soak/fleet"
+	"fencepost/soak/rig/pgcluster"
 	. "fencepost/test/e2e"
 )
 
@@ -58,4 +60,27 @@ func TestMemberMissedACutover(t *testing.T) {
 	for _, m := range l.Members {
 		ShardShows(t, m, "elected", green.Addr())
 	}
+}
+
+// A member is down while an operator rejects a promotion. The others then restart together, so that nobody has the order in memory.
+func TestMissedForgetOutlastsARestartOfTheFleet(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	p := &planned{t: t, Lab: StartFleet(t, fleet.Config{Members: 4, State: true})}
+	stayed, absent, newcomer := p.Members[:2], p.Members[2], p.Members[3]
+	old, promoted := p.Servers[0], p.Servers[1]
+	Must(t, errors.Join(newcomer.Stop(), os.Remove(p.StateFile(newcomer.Name)), os.Remove(p.StateFile(newcomer.Name)+".record")))
+	Must(t, old.Stop(ctx, pgcluster.Fast))
+	Promoted(t, promoted.Node)
+	Must(t, p.Whole(ctx, promoted))
+	Must(t, errors.Join(absent.Stop(), promoted.Kill(), old.Start(ctx)))
+	p.does(stayed[0], "FORGET main FLEET")
+	Must(t, p.Whole(ctx, old))
+
+	Must(t, errors.Join(stayed[0].Stop(), stayed[1].Stop(), stayed[0].Start(ctx), stayed[1].Start(ctx)))
+	for _, m := range []*fleet.Member{absent, newcomer} {
+		Must(t, m.Start(ctx))
+		Must(t, p.Whole(ctx, old))
+	}
+	p.write(old, WriteAll(t, p.Lab, 1, old)...)
 }
