@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -43,8 +44,6 @@ func (l *lab) runCancels(ctx context.Context, c *client, conn *pgx.Conn) error {
 
 // cancelNap returns an error if the session cannot go on.
 func (l *lab) cancelNap(ctx context.Context, c *client, conn *pgconn.PgConn) error {
-	l.cancelsMayRun.RLock()
-	defer l.cancelsMayRun.RUnlock()
 	ctx, cancel := uninterrupted(ctx)
 	defer cancel()
 	l.record.beginGap(c)
@@ -56,11 +55,12 @@ func (l *lab) cancelNap(ctx context.Context, c *client, conn *pgconn.PgConn) err
 		return err
 	}
 	l.record.endGap(c)
+	sent := time.Now()
 	sendErr := new(raw.Meter).Cancel(ctx, l.balancer, conn.PID(), conn.SecretKey())
 	err := receiveUntil[*pgproto3.CommandComplete](ctx, conn)
 	switch answer := raw.ServerError(err); {
 	case err == nil:
-		l.record.addLostCancel(errors.Join(fmt.Errorf("a cancel of %s did not arrive", c), sendErr))
+		l.record.addLostCancel(sent, errors.Join(fmt.Errorf("a cancel of %s did not arrive", c), sendErr))
 	case answer != nil && answer.Code == queryCanceled:
 		l.record.addRequest(c, nil)
 	default:

@@ -58,7 +58,7 @@ func httpGet(ctx context.Context, addr, path string) (string, error) {
 
 // alarms are the stage's problems with alerts and headlines. A crash and a failover are no routine, and should be noticed.
 func (s *stage) alarms() (p figures.Problems) {
-	if s.name == "kill" || s.name == "failover" {
+	if s.killsMember() || s.name == "failover" {
 		return nil
 	}
 	for _, alert := range s.alerts {

@@ -59,16 +59,15 @@ type lab struct {
 	prometheus           string           // its address
 	alerted              []string         // the alerts that have been recorded
 
-	applications  []*application
-	load          sync.WaitGroup
-	stopLoad      func()
-	direct        *directClient
-	leader        *client
-	stopLeader    func()
-	jobsMayRun    sync.RWMutex // Each job holds it for reading while it wants or has the advisory lock.
-	cancelsMayRun sync.RWMutex // It is held for reading during each statement that is cancelled.
-	failedOverAt  time.Time    // when the clients had got over the last failover
-	bystanders    []*client    // none before the first kill
+	applications []*application
+	load         sync.WaitGroup
+	stopLoad     func()
+	direct       *directClient
+	leader       *client
+	stopLeader   func()
+	jobsMayRun   sync.RWMutex // Each job holds it for reading while it wants or has the advisory lock.
+	failedOverAt time.Time    // when the clients had got over the last failover
+	bystanders   []*client    // none before the first kill
 }
 
 func newLab(o Options) *lab {

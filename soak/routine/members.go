@@ -40,9 +40,15 @@ func (l *lab) newName() string {
 	return fmt.Sprint("member-", l.named)
 }
 
-// addMembers starts new members at once, each with a new name and without a state file.
+// addMembers starts new members at once, and waits until they get clients.
 func (l *lab) addMembers(ctx context.Context, count int) {
-	var added []*member
+	l.startMembers(ctx, l.newMembers(count))
+	l.awaitFleet(ctx)
+	l.awaitBalancer(ctx)
+}
+
+// newMembers takes vacant machines for members, each with a new name and without a state file.
+func (l *lab) newMembers(count int) (added []*member) {
 	for _, on := range l.vacant[:count] {
 		name := l.newName()
 		m := &member{machine: on, variables: map[string]any{
@@ -57,9 +63,7 @@ func (l *lab) addMembers(ctx context.Context, count int) {
 		added = append(added, m)
 	}
 	l.vacant = l.vacant[count:]
-	l.startMembers(ctx, added)
-	l.awaitFleet(ctx)
-	l.awaitBalancer(ctx)
+	return added
 }
 
 // startMembers starts them at once, and returns when they listen.

@@ -2,6 +2,7 @@ package routine
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"fencepost/soak/routine/pools"
@@ -50,13 +51,15 @@ func (s *stage) hasPassedLockDeadline(since time.Time) bool {
 	return slices.ContainsFunc(s.lockDeadlines, hasPassed)
 }
 
+func (s *stage) killsMember() bool { return strings.HasPrefix(s.name, "kill") }
+
 // maxGap is how long a client may go unserved while the direct client can write.
 const maxGap = 5 * time.Second
 
 // gapLimit is higher than maxGap for a few clients, in the stages that must end their connections.
 func (s *stage) gapLimit(c *client) time.Duration {
 	stopsAll := !s.exitsFrom.IsZero()
-	maySleep := stopsAll && c.sleepsBetweenLogins() || s.name == "kill" && c.sleepsBetweenChecks()
+	maySleep := stopsAll && c.sleepsBetweenLogins() || s.killsMember() && c.sleepsBetweenChecks()
 	switch {
 	case maySleep:
 		// The pool doubles its sleep after each failure, and may begin the longest just before it could be served.

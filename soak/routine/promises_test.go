@@ -13,12 +13,12 @@ func TestExcusesWhenAllProcessesStop(t *testing.T) {
 		}},
 		{"lost cancel before the exit", "broken", func(s *timedSample) {
 			s.noteAllStop(time.Now().Add(time.Second))
-			s.addLostCancel(errBroken)
+			s.addLostCancel(time.Now(), errBroken)
 		}},
 		{"both at the exit", "", func(s *timedSample) {
 			s.noteAllStop(time.Now())
 			s.addRequest(s.configured, errBroken)
-			s.addLostCancel(errBroken)
+			s.addLostCancel(time.Now(), errBroken)
 		}},
 		{"failure in the next stage", "1 failed", func(s *timedSample) {
 			s.noteAllStop(time.Now())
@@ -35,6 +35,32 @@ func TestExcusesWhenAllProcessesStop(t *testing.T) {
 			s.noteAllStop(time.Now())
 			s.takeLock()
 			s.noteAllStarted()
+			s.takeLock()
+		}},
+	})
+}
+
+func TestKillExcusesOnlyWhatWasUnderWay(t *testing.T) {
+	kill := func(s *timedSample) {
+		time.Sleep(time.Second)
+		s.beginKill()
+		s.endKill()
+		time.Sleep(time.Second)
+	}
+	checkScenes(t, sparesNobody, []scene{
+		{"a cancel and a lock from before", "", func(s *timedSample) {
+			sent := time.Now()
+			kill(s)
+			s.addLostCancel(sent, errBroken)
+			s.takeLock()
+		}},
+		{"a later cancel", "broken", func(s *timedSample) {
+			kill(s)
+			s.addLostCancel(time.Now(), errBroken)
+		}},
+		{"a later lock", "two jobs", func(s *timedSample) {
+			kill(s)
+			s.takeLock()
 			s.takeLock()
 		}},
 	})

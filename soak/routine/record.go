@@ -81,6 +81,9 @@ type record struct {
 	gaps           gaps
 	allAreStopping bool
 	lockHolders    int
+	lockTakenAt    time.Time // by the last of them
+	isKilling      bool
+	killedAt       time.Time
 	logins         logins // at the end of the last stage
 }
 
@@ -159,11 +162,11 @@ func (r *record) addDisconnect(c *client, err error) {
 	}
 }
 
-func (r *record) addLostCancel(err error) {
+func (r *record) addLostCancel(sent time.Time, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.current()
-	if !s.lastProcessMayExit() {
+	if !s.lastProcessMayExit() && !r.hasKilledSince(sent) {
 		s.lostCancels = append(s.lostCancels, err)
 	}
 }
@@ -202,18 +205,37 @@ func (r *record) noteAllStarted() {
 	r.allAreStopping = false
 }
 
+// beginKill and endKill enclose a SIGKILL. The member takes its clients' advisory locks with it, and the cancels that it is forwarding.
+func (r *record) beginKill() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.isKilling = true
+}
+
+func (r *record) endKill() (at time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.isKilling = false
+	r.killedAt = time.Now()
+	return r.killedAt
+}
+
+// hasKilledSince needs mu.
+func (r *record) hasKilledSince(t time.Time) bool { return r.isKilling || r.killedAt.After(t) }
+
 // takeLock records that a job has got its lock. The job calls release when its work is done. The lock is not safe if all processes
 // are stopping already, because they wait only for the holders that they had at the signal.
 func (r *record) takeLock() (release func(), isSafe bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.lockHolders > 0 {
+	if r.lockHolders > 0 && !r.hasKilledSince(r.lockTakenAt) {
 		r.current().sharedLocks++
 	}
 	if r.allAreStopping {
 		return func() {}, false
 	}
 	r.lockHolders++
+	r.lockTakenAt = time.Now()
 	return r.releaseLock, true
 }
 

@@ -36,7 +36,9 @@ var steps = []step{
 	{"standby", sparesAll, (*lab).restartStandby},
 	{"grow", sparesAll, (*lab).resize},
 	{"replace", sparesConfigured, (*lab).replace},
-	{"kill", sparesNobody, (*lab).kill},
+	{"kill", sparesNobody, (*lab).killServing},
+	{"kill-linger", sparesNobody, (*lab).killLingering},
+	{"kill-start", sparesNobody, (*lab).killStarting},
 	{"switchover", sparesAllButListeners, (*lab).switchOverAndBack},
 }
 

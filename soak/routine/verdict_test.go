@@ -95,7 +95,7 @@ func TestVerdictCatchesEachFault(t *testing.T) {
 		{"lost lock", func(s sample) { s.addLostLock(s.configured, time.Now(), errBroken) }, ifConfigured, "lost its lock"},
 		{"disconnected worker", func(s sample) { s.addDisconnect(s.configured, errBroken) }, ifAll, "broken"},
 		{"disconnected listener", func(s sample) { s.addDisconnect(s.addClient(listenerName, route{}, true), errBroken) }, []promise{sparesAll}, "broken"},
-		{"lost cancel", func(s sample) { s.addLostCancel(errBroken) }, always, "broken"},
+		{"lost cancel", func(s sample) { s.addLostCancel(time.Now(), errBroken) }, always, "broken"},
 		{"failed bystander", func(s sample) {
 			s.configured.isBystander = true
 			s.addRequest(s.configured, errBroken)
