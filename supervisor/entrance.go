@@ -15,6 +15,8 @@ func (p *parting) checkWay() {
 	switch s := p.s; {
 	case s.sockets.replaced.Load():
 		p.hasAnotherWay = true
+	case s.parts.Inherited.Activated: // systemd keeps the port open, so new clients would wait there instead of trying another member.
+		p.hasAnotherWay = false
 	case s.Fleet() == nil:
 		p.hasAnotherWay = p.hasSuccessorOnPort()
 	default:
