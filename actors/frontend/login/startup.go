@@ -143,7 +143,7 @@ func (st *Login) readParameters(s *wire.Startup) *pgerr.Error {
 		return pgerr.As(err)
 	}
 	for _, p := range options {
-		if ignored["options"] && !st.Deps.Names.Tracks(p.Name) && !client.Aims(p.Name) {
+		if ignored["options"] && !st.tracks(p.Name) && !client.Aims(p.Name) {
 			continue
 		}
 		if e := st.take(p); e != nil {
@@ -178,14 +178,18 @@ func (st *Login) take(p wire.Param) *pgerr.Error {
 // trackedByPgBouncer are the parameters that PgBouncer 1.26 applies even if track_extra_parameters lacks them.
 var trackedByPgBouncer = backend.Names{"IntervalStyle", "search_path", "default_transaction_read_only", "scram_iterations"}
 
+// tracks reports whether a parameter is exempt from the "options" in ignore_startup_parameters, and from its other spellings there.
+func (st *Login) tracks(name string) bool {
+	return st.Deps.Names.Tracks(name) || st.Settings.LikePgBouncer && trackedByPgBouncer.Tracks(name)
+}
+
 // ignores reports whether ignore_startup_parameters applies. In a TOML file it does not apply to a tracked parameter. PgBouncer
 // ignores one only in the spelling of the list, so "TimeZone" there lets the "timezone" of libpq pass.
 func (st *Login) ignores(name string) bool {
-	isTracked := st.Deps.Names.Tracks(name)
-	if st.Settings.LikePgBouncer && (isTracked || trackedByPgBouncer.Tracks(name)) {
-		return st.Settings.IgnoreAsSpelt[name]
+	if st.tracks(name) {
+		return st.Settings.LikePgBouncer && st.Settings.IgnoreAsSpelt[name]
 	}
-	return !isTracked && st.Settings.Ignore[strings.ToLower(name)]
+	return st.Settings.Ignore[strings.ToLower(name)]
 }
 
 // withHost is the name of application_name_add_host. It is cut as a server would cut it, which saves each login a question.

@@ -53,3 +53,16 @@ func TestINIIgnoresTrackedParametersOnlyAsSpelt(t *testing.T) {
 		b.Client("options", "-c "+c.name+"="+strings.ReplaceAll(c.value, " ", "")).Asks(t, show, want)
 	}
 }
+
+// PgBouncer 1.26 tracks these parameters without being told to, so it takes them from options that it otherwise ignores.
+func TestINIAppliesTrackedParametersInIgnoredOptions(t *testing.T) {
+	t.Parallel()
+	b := LayBouncer(t, BareLab(t), PlainINI+"ignore_startup_parameters = extra_float_digits, options\n")
+	b.Start(nil)
+	usual, err := b.Client().Query("SHOW work_mem")
+	Must(t, err)
+	c := b.Client("options", "-c search_path=tenant -c default_transaction_read_only=on -c work_mem=77MB")
+	c.Asks(t, "SHOW search_path", "tenant")
+	c.Asks(t, "SHOW default_transaction_read_only", "on")
+	c.Asks(t, "SHOW work_mem", usual)
+}
