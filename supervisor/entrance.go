@@ -15,13 +15,19 @@ func (p *parting) checkWay() {
 	switch s := p.s; {
 	case s.sockets.replaced.Load():
 		p.hasAnotherWay = true
-	case s.parts.Inherited.Activated: // systemd keeps the port open, so new clients would wait there instead of trying another member.
+	case s.trapsNewClients():
 		p.hasAnotherWay = false
 	case s.Fleet() == nil:
 		p.hasAnotherWay = p.hasSuccessorOnPort()
 	default:
 		p.hasAnotherWay = slices.ContainsFunc(s.describeFleet().Members, isReady)
 	}
+}
+
+// trapsNewClients reports whether they would wait at systemd's socket instead of trying another member. A drain_grace shows that a
+// load balancer sends them elsewhere.
+func (s *Fencepost) trapsNewClients() bool {
+	return s.parts.Inherited.Activated && s.Config().Fencepost.DrainGrace == 0
 }
 
 // lookForSuccessor has to leave a port under so_reuseport, or its connection might reach this process.
