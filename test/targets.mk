@@ -61,11 +61,15 @@ test-tools: postgresql
 	@scripts/install.sh psycopg python3-venv openssl set-user gcc
 	@[ "$$(id -u)" -ne 0 ] || scripts/install.sh iproute2 iptables || echo '== without them the tests of network namespaces are skipped'
 
-# All that the steps of test-all install. Some of them run side by side, and only one apt-get can run at a time.
+# All that the steps of test-all install. Some of them run side by side, and only one apt-get can run at a time. The Go modules are
+# downloaded here too, because a download at idle priority can time out.
 .PHONY: test-all-tools
 test-all-tools:
 	@scripts/install.sh ca-certificates postgresql git iproute2 iptables gcc pam pam-wrapper psycopg python3-venv openssl set-user java node php django
 	@$(MAKE) postgresql ALL_VERSIONS=1
+	@$(GO) mod download
+	@$(GO) -C test/parser mod download
+	@$(BUILD_ENV) $(GO) run -n $(LINT) 2>/dev/null
 
 # Tests with such names put an upper bound on a duration. They need a quiet machine, so they have their own target.
 TIMED := Timed.*
