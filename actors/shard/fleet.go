@@ -1,7 +1,6 @@
 package shard
 
 import (
-	"encoding/binary"
 	"maps"
 	"time"
 
@@ -91,20 +90,6 @@ func (a *decider) joinFleet(now time.Time) {
 	a.ctx.Send(a.cfg.Fleet, subscribe)
 	a.repeatForget(now)
 	a.feedJudge(now)
-}
-
-// repeatForget publishes the last FORGET of the record. The fleet loses an order when its members restart together, and a member that
-// has missed it would then keep itself and every newcomer from writing.
-func (a *decider) repeatForget(now time.Time) {
-	r := a.mem.record
-	// If the clock was set back, the order would count as a new one.
-	if r.ForgetAt.IsZero() || r.ForgetAt.After(now) {
-		return
-	}
-	order := evidence.ForgetOrdered{Generation: r.Generation, At: known.Past(now, r.ForgetAt)}
-	// The record has no ID of the order. This one loses to the random original, and the later of two repeated orders wins.
-	binary.BigEndian.PutUint64(order.Order[8:], uint64(r.ForgetAt.Unix()))
-	a.ctx.Send(a.cfg.Fleet, &cluster.ForgetOrdered{Shard: a.cfg.Shard.Name, ForgetOrdered: order})
 }
 
 // adopted are the claims that raise the floor of a cluster here.

@@ -6,6 +6,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"fencepost/soak/fleet"
 	"fencepost/soak/rig/pgcluster"
@@ -77,10 +78,15 @@ func TestMissedForgetOutlastsARestartOfTheFleet(t *testing.T) {
 	p.does(stayed[0], "FORGET main FLEET")
 	Must(t, p.Whole(ctx, old))
 
-	Must(t, errors.Join(stayed[0].Stop(), stayed[1].Stop(), stayed[0].Start(ctx), stayed[1].Start(ctx)))
+	Must(t, errors.Join(stayed[0].Stop(), stayed[1].Stop()))
+	restarted := time.Now()
+	Must(t, errors.Join(stayed[0].Start(ctx), stayed[1].Start(ctx)))
 	for _, m := range []*fleet.Member{absent, newcomer} {
 		Must(t, m.Start(ctx))
 		Must(t, p.Whole(ctx, old))
 	}
-	p.write(old, WriteAll(t, p.Lab, 1, old)...)
+	WriteAll(t, p.Lab, 1, old)
+	for _, m := range stayed {
+		Same(t, "the orders that "+m.Name+" has obeyed again", len(m.Lines(restarted, "FORGET: the system identifier")), 0)
+	}
 }
