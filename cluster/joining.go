@@ -133,7 +133,8 @@ func (f *fleet) expect(now time.Time, members []netip.AddrPort) {
 // sendMembers tells a shard where the other members are, and how many there have to be, if that is new to it.
 func (s *subscriber) sendMembers(ctx actor.Context, m Members) {
 	isSameRun := func(a, b roll.Entry) bool {
-		return a.Boot == b.Boot && a.Changes == b.Changes && a.Marking == b.Marking
+		wasKept := a.At.Sub(b.At).Abs() > time.Minute // The time jitters with each merge, and jumps with roll.Keep.
+		return a.Boot == b.Boot && a.Changes == b.Changes && a.Marking == b.Marking && !wasKept
 	}
 	if m.Quorum != s.members.Quorum || !slices.Equal(s.members.Addrs, m.Addrs) || !slices.EqualFunc(s.members.Missing, m.Missing, isSameRun) {
 		s.members = m

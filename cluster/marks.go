@@ -7,6 +7,7 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
+	"fencepost/cluster/evidence"
 	"fencepost/cluster/roll"
 )
 
@@ -70,6 +71,11 @@ func (f *fleet) lookForMarks(ctx actor.Context, now time.Time) {
 	}
 }
 
+// showsMark reports whether a missing run is known to be still running. It overlooks a few looks that have failed.
+func (f *fleet) showsMark(now time.Time, boot evidence.Boot) bool {
+	return now.Sub(f.search.SeenAt(boot)) < 5*lookPeriod
+}
+
 func (f *fleet) marksSeen(now time.Time, look roll.Look) {
 	f.search.Note(look)
 	shards := slices.Collect(maps.Keys(f.subscribers))
@@ -85,6 +91,8 @@ func (f *fleet) marksSeen(now time.Time, look roll.Look) {
 			f.store.withRoll(func(r *roll.Roll) { r.WriteOff(now, e.Boot) })
 			f.cfg.Log.Info().Str("member", e.Name).Str("reason", "it has no connection to the servers").Msg("fleet: member dismissed")
 			isChanged = true
+		case !e.HasLeft() && f.showsMark(now, e.Boot):
+			f.store.withRoll(func(r *roll.Roll) { r.Keep(now, e.Boot) })
 		}
 	}
 	if isChanged {

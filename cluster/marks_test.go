@@ -67,11 +67,11 @@ func TestMarksAreListedOnlyForAnHourAfterACrash(t *testing.T) {
 	})
 }
 
-func TestOperatorsWordOutranksAMark(t *testing.T) {
+func TestOnlyAnOperatorOverrulesAMark(t *testing.T) {
 	threeMembers(t, 3, func(t *testing.T, n *memnet, proxies []*proxy) {
 		proxies[0].seesMarks(proxies...)
 		n.split(addrs(proxies[:2]), addrs(proxies[2:]))
-		time.Sleep(time.Minute)
+		time.Sleep(roll.Patience + time.Minute)
 		proxies[0].misses(1)
 		proxies[1].send(&Dismiss{Member: "m2"})
 		time.Sleep(time.Minute)

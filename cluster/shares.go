@@ -57,7 +57,7 @@ func (f *fleet) shareTick(now time.Time, msg *shareTick) {
 
 // share takes one step of the ledger, and sets the timer for the next.
 func (f *fleet) share(now time.Time) {
-	limits, notes := f.ledger.Step(now, f.sharers(), f.cfg.Pools.Loads())
+	limits, notes := f.ledger.Step(now, f.sharers(now), f.cfg.Pools.Loads())
 	f.cfg.Pools.Limit(limits)
 	for _, n := range notes {
 		f.sendNote(n)
@@ -67,9 +67,9 @@ func (f *fleet) share(now time.Time) {
 }
 
 // sharers are the runs on the roll that may have connections. Two live runs of one name both count, as in a restart on the same port.
-// A missing run whose mark has been seen is running, and keeps its share. Where the mark does not tell, a missing run counts only until
+// A missing run whose mark is on a server is running, and keeps its share. Where the mark does not tell, a missing run counts only until
 // another has its name or its place. Otherwise each crash of such a pod would take a share away for an hour.
-func (f *fleet) sharers() quota.Fleet {
+func (f *fleet) sharers(now time.Time) quota.Fleet {
 	all := quota.Fleet{Limit: f.cfg.ServerLimit, IsJoining: !f.ready && !f.joined}
 	var entries []roll.Entry
 	f.store.withRoll(func(r *roll.Roll) { entries, all.Unknown = r.Copy().Entries, r.Unknown(f.cfg.Size) })
@@ -87,7 +87,7 @@ func (f *fleet) sharers() quota.Fleet {
 		switch {
 		case f.isInContact(e.Boot):
 			all.Others = append(all.Others, quota.Member{Boot: e.Boot, CanAnswer: f.roster.byBoot[e.Boot].SharesLimit})
-		case !f.search.SeenAt(e.Boot).IsZero():
+		case f.showsMark(now, e.Boot):
 			all.Others = append(all.Others, quota.Member{Boot: e.Boot})
 		case !isCounted[e.Name]:
 			isCounted[e.Name] = true

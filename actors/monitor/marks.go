@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"fencepost/internal/ownsql"
+	"fencepost/internal/pgerr"
 )
 
 // In a fleet, a monitor marks its connection, so that the other members can tell on the server whether this process still runs.
@@ -26,7 +27,7 @@ func (w *worker) listMarks() (lost *failure) {
 	listed := &Marks{Host: w.cfg.Host, Asked: time.Now()}
 	row, refusal, lost := l.exec(ownsql.ListMarks)
 	if refusal != nil || len(row) != 1 {
-		l.mayNotListMarks = true // The server would log each further refusal.
+		l.mayNotListMarks = refusal != nil && refusal.Code == pgerr.InsufficientPrivilege // The server would log each further try.
 		return lost
 	}
 	for text := range strings.FieldsSeq(string(row[0])) {

@@ -39,7 +39,8 @@ func (a *decider) marksListed(m *monitor.Marks) {
 	}
 	if w := a.monitors.hosts[m.Host]; w != nil {
 		mayHaveRestarted := w.wasLost && m.Asked.Sub(w.since) < remarkTime
-		look.IsOfPrimary = (m.Host == view.Elected || hasOnlyReplicas) && !mayHaveRestarted
+		isFenced := a.mem.peers.isolated != "" // A firewall may be refusing the way to a promoted standby, and a write-off would lift the fence.
+		look.IsOfPrimary = (m.Host == view.Elected || hasOnlyReplicas) && !mayHaveRestarted && !isFenced
 	}
 	a.ctx.Send(a.cfg.Fleet, &cluster.MarksSeen{Look: look})
 }
@@ -58,9 +59,14 @@ func (w *watched) isSilent() bool {
 
 // tellMarking tells the fleet if a server that this member uses would not show its mark.
 func (a *decider) tellMarking() {
-	lacksMark := false
+	var lacksMark, isRejected, isAdmitted bool
 	for _, w := range a.monitors.hosts {
 		lacksMark = lacksMark || w.lacksMark
+		isRejected = isRejected || w.kind == monitor.Rejected
+		isAdmitted = isAdmitted || w.kind == monitor.Up
+	}
+	if isRejected && !isAdmitted && a.cfg.Mark != 0 { // The first client can still log in, and write.
+		lacksMark = true
 	}
 	if lacksMark != a.mem.peers.lacksMark {
 		a.mem.peers.lacksMark = lacksMark

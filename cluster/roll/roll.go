@@ -7,7 +7,7 @@
 //	present --it says goodbye, an operator dismisses it, or another run answers at its address--> left
 //	present --the servers do not show its mark--> left, and written off
 //	left    --it answers again, or it was written off and its mark comes back--> present
-//	any     --nobody has been in contact with it for an hour--> unknown
+//	any     --nobody has been in contact with it or seen its mark for an hour--> unknown
 //
 // Members always exchange the whole roll. So whoever learns that a member has left also learns who had joined through that member.
 package roll
@@ -141,6 +141,13 @@ func (r *Roll) Recall(now time.Time, boot evidence.Boot) {
 	if e := r.find(boot); e != nil && e.HasLeft() {
 		e.Changes++
 		e.At = now
+	}
+}
+
+// Keep prevents the expiry of a missing run whose mark is still there. It does not make the entry look like that of a newcomer.
+func (r *Roll) Keep(now time.Time, boot evidence.Boot) {
+	if e := r.find(boot); e != nil && now.Sub(e.At) > Patience/2 {
+		e.At = now.Add(-Patience / 4)
 	}
 }
 

@@ -176,6 +176,21 @@ func TestMemberBesideTheOldPrimaryIsNotWrittenOff(t *testing.T) {
 	p.write(old, w)
 }
 
+// To the fenced member, a firewall that rejects looks like a standby that is stopped.
+func TestFencedMemberWritesOffNobody(t *testing.T) {
+	t.Parallel()
+	p := &planned{t: t, Lab: StartFleet(t, fleet.Config{Fleet: []string{`isolated = "fence"`}})}
+	fenced := p.Members[2]
+	Must(t, p.Servers[1].Stop(t.Context(), pgcluster.Fast))
+	for _, m := range p.Members[:2] {
+		Must(t, m.Kill())
+	}
+	ShardShows(t, fenced, "elected", "NULL")
+	p.dismissNobody("by a member that is fenced", toWriteOff)
+	Must(t, p.Servers[1].Start(t.Context()))
+	p.missNobody(fenced)
+}
+
 // endMark ends the connection of a member's monitor to a server.
 func (p *planned) endMark(m *fleet.Member, s *fleet.Server) {
 	rows, err := m.Fleet(p.t.Context())
@@ -226,7 +241,7 @@ func TestLostMachineIsWrittenOffUntilItsMarkReturns(t *testing.T) {
 func TestUnmarkedMemberStaysMissing(t *testing.T) {
 	t.Parallel()
 	released, _ := ReleasedProgram(t, fetch.LastRelease)
-	p := &planned{t: t, Lab: StartFleet(t, fleet.Config{Members: 5, Programs: []string{released}, Change: func(i int, s product.Settings) {
+	p := &planned{t: t, Lab: StartFleet(t, fleet.Config{Members: 6, Programs: []string{released}, Change: func(i int, s product.Settings) {
 		main := s["shards"]["main"].(product.Section)
 		switch i {
 		case 1:
@@ -235,22 +250,25 @@ func TestUnmarkedMemberStaysMissing(t *testing.T) {
 			main["monitor_user"] = fleet.User
 		}
 	}})}
-	unmarked, marked, last := p.Members[:3], p.Members[3], p.Members[4]
+	unmarked, marked, last := p.Members[:4], p.Members[4], p.Members[5]
 	const lock = " EXECUTE ON FUNCTION pg_try_advisory_lock_shared(int, int) "
 	Must(t, p.Servers[0].Exec(t.Context(), "REVOKE"+lock+"FROM PUBLIC", "GRANT"+lock+"TO watcher"))
 	Must(t, errors.Join(unmarked[2].Stop(), unmarked[2].Start(t.Context()), p.Whole(t.Context(), p.Servers[0])))
+	text, err := os.ReadFile(unmarked[3].File)
+	Must(t, errors.Join(err, unmarked[3].Rewrite(strings.ReplaceAll(string(text), "watcher", "nobody"))))
+	p.does(unmarked[3], "RELOAD") // Its monitors are now rejected, and no client has lent them a login.
 
 	Must(t, marked.Kill())
 	p.lists(marked, "left", unmarked[0]) // The released member learns it from the others.
 	p.does(unmarked[0], "PAUSE FLEET", "RESUME FLEET")
+	since := time.Now()
 	for _, m := range unmarked {
 		Must(t, m.Kill())
+	}
+	for _, m := range unmarked {
 		missed(t, m, last)
 	}
-	since := time.Now()
 	if !poll.Stays(toWriteOff, func() bool { return len(last.Lines(since, dismissal)) == 0 }) {
 		t.Error("a member without a mark was written off")
 	}
-	missed(t, unmarked[0], last)
-	missed(t, unmarked[1], last)
 }
