@@ -77,7 +77,7 @@ func inSharingFleet(t *testing.T, test func(*sharing)) {
 			time.Sleep(time.Minute) // Streams and probes run out.
 		}()
 		s.all[0].pools().use(1)
-		s.reaches(fleetLimit, 58, 0, 0)
+		s.reaches(fleetLimit, 50, 0, 0)
 		test(s)
 	})
 }
@@ -104,10 +104,10 @@ func TestSharesOfManyServers(t *testing.T) {
 	inSharingFleet(t, func(s *sharing) {
 		const servers = 500 // Their statement needs a stream.
 		s.all[1].pools().use(servers)
-		s.reaches(fleetLimit, 30, 29, 0)
+		s.reaches(fleetLimit, 28, 27, 0)
 		time.Sleep(2 * time.Second)
 		rows := s.all[2].row("m1").Shares
-		if len(rows) != servers || rows[1] != (ShareRow{serverName(1), appetite, 58}) {
+		if len(rows) != servers || rows[1] != (ShareRow{serverName(1), appetite, 50}) {
 			s.t.Errorf("%d rows: %v", len(rows), rows[:min(2, len(rows))])
 		}
 	})
@@ -121,11 +121,11 @@ func TestSharesFollowReloads(t *testing.T) {
 			}
 		}
 		s.all[2].reloadLimit(0)
-		s.reaches(fleetLimit, 39, 0, 0)
+		s.reaches(fleetLimit, 35, 0, 0)
 		s.all[2].reloadLimit(30)
-		s.reaches(fleetLimit, 28, 0, 0)
+		s.reaches(fleetLimit, 26, 0, 0)
 		reloadAll(30)
-		s.reaches(30, 28, 0, 0)
+		s.reaches(30, 26, 0, 0)
 		reloadAll(0)
 		s.reaches(appetite, appetite, 0, 0)
 		time.Sleep(time.Second)
@@ -134,7 +134,7 @@ func TestSharesFollowReloads(t *testing.T) {
 		if held := s.all[0].pools().Loads()[serverName(0)].Held; held < 20 {
 			s.t.Errorf("the reload has left %d connections", held)
 		}
-		s.reaches(fleetLimit, 58, 0, 0)
+		s.reaches(fleetLimit, 50, 0, 0)
 	})
 }
 
@@ -144,11 +144,11 @@ func TestSharesOfTwoRunsWithOneName(t *testing.T) {
 		cfg.Boot, cfg.Orders, cfg.Pools = evidence.Boot{9}, nil, &eagerPools{servers: 1}
 		cfg.Bind, cfg.Transport, cfg.Join = memAddr(3), s.net.transport(memAddr(3)), s.all[1].cfg.Join
 		s.all = append(s.all, start(s.t, s.all[0].system, cfg))
-		s.reaches(fleetLimit, 29, 0, 0, 29)
+		s.reaches(fleetLimit, 27, 0, 0, 27)
 
 		s.all[0].pools().use(0)
 		s.net.split(addrs(s.all[1:]), addrs(s.all[:1])) // It crashes.
-		s.reaches(fleetLimit, 0, 0, 0, 58)
+		s.reaches(fleetLimit, 0, 0, 0, 50)
 	})
 }
 
@@ -156,12 +156,12 @@ func TestShareOfAMissingMember(t *testing.T) {
 	inSharingFleet(t, func(s *sharing) {
 		s.net.split(addrs(s.all[1:]), addrs(s.all[:1]))
 		s.all[1].pools().use(1)
-		s.reaches(fleetLimit, 20, 39, 0)
+		s.reaches(fleetLimit, 20, 35, 0)
 		time.Sleep(time.Minute)
-		s.reaches(fleetLimit, 20, 39, 0)
+		s.reaches(fleetLimit, 20, 35, 0)
 		s.all[0].pools().use(0)
 		s.all[2].send(&Dismiss{Member: "m0"})
-		s.reaches(fleetLimit, 0, 59, 0)
+		s.reaches(fleetLimit, 0, 53, 0)
 	})
 }
 
@@ -169,7 +169,7 @@ func TestNewMemberReplacesAMissingOne(t *testing.T) {
 	inSharingFleet(t, func(s *sharing) {
 		s.net.split(addrs(s.all[:2]), addrs(s.all[2:])) // It crashes.
 		time.Sleep(time.Minute)
-		s.reaches(fleetLimit, 39, 0, 0)
+		s.reaches(fleetLimit, 35, 0, 0)
 
 		cfg := s.all[1].cfg
 		cfg.Member, cfg.PeerID = "successor", 9
@@ -177,7 +177,7 @@ func TestNewMemberReplacesAMissingOne(t *testing.T) {
 		cfg.Bind, cfg.Transport = memAddr(3), s.net.transport(memAddr(3))
 		s.all = append(s.all, start(s.t, s.all[0].system, cfg))
 		s.net.split(addrs([]*proxy{s.all[0], s.all[1], s.all[3]}), addrs(s.all[2:3]))
-		s.reaches(fleetLimit, 58, 0, 0, 0)
+		s.reaches(fleetLimit, 50, 0, 0, 0)
 	})
 }
 

@@ -12,7 +12,8 @@ type fleetPools struct{ budgets *lane.Budgets }
 func (p fleetPools) Loads() map[string]quota.Load {
 	loads := map[string]quota.Load{}
 	for server, load := range p.budgets.Loads() {
-		loads[server] = quota.Load{Demand: load.Demand, Held: load.Held, Listeners: load.Listeners}
+		loads[server] = quota.Load{Demand: load.Demand, Held: load.Held, Listeners: load.Listeners,
+			LongHeld: load.LongHeld, LongHeldFor: load.LongHeldFor}
 	}
 	return loads
 }

@@ -15,11 +15,13 @@ type group struct {
 	silent []*Statement
 	digest uint64
 
-	limit       int
-	ownPlaces   int // the group's part of the limit, as this member counts it
-	places      int // the lowest such count in the group
-	equalShare  int
-	least, most int // the bounds of this member's target
+	limit         int
+	ownPlaces     int // the group's part of the limit, as this member counts it
+	places        int // the lowest such count in the group
+	equalShare    int
+	quarter       int // of an equal share, and at least 1
+	missingShares int // the rest of the limit, which is set aside for the members outside the group
+	least, most   int // the bounds of this member's target
 	// confirmed is the time up to which the whole group knows the claims of this member.
 	confirmed Stamp
 }
@@ -30,6 +32,7 @@ type account struct {
 	wanted     int   // the same, with a rise that is not confirmed yet
 	raisedAt   Stamp // of that rise
 	aboveSince Stamp // since when it has more than usable, or 0
+	turn       turn
 }
 
 func (l *Ledger) group(now Stamp, fleet Fleet) *group {
@@ -62,6 +65,10 @@ func (l *Ledger) group(now Stamp, fleet Fleet) *group {
 		}
 	}
 	g.equalShare = fleet.Limit / size
+	// These go by the group's places, so that all members agree on them while their limits differ.
+	members := 1 + len(g.others)
+	g.quarter = max(1, g.places/members/4)
+	g.missingShares = g.places * (size - members) / members
 	if now >= startTime || g.equalShare == 0 {
 		g.least = 1
 	}
@@ -94,11 +101,18 @@ func (g *group) settle(a account, server string, load Load) (account, Part) {
 	parts = slices.Insert(parts, g.rank, own)
 	targets := g.targets(parts)
 	targets[g.rank] = min(targets[g.rank], g.most)
+	a.turn = g.nextTurn(a.turn, load, targets[g.rank], parts)
+	if a.turn.size > 0 {
+		own.Kept = a.turn.size
+		parts[g.rank] = own
+		targets = g.targets(parts)
+		targets[g.rank] = a.turn.size
+	}
 	a.usable = max(g.least, min(a.usable, targets[g.rank]))
 	a.wanted = max(g.least, min(a.wanted, targets[g.rank]))
 
 	parts[g.rank].Claim = a.wanted
-	unclaimed := g.unclaimed(server, parts)
+	unclaimed := g.unclaimed(server, parts) + g.borrowed(targets)
 	switch {
 	case unclaimed < 0:
 		a.wanted = a.usable
@@ -120,20 +134,39 @@ func (g *group) settle(a account, server string, load Load) (account, Part) {
 	case a.aboveSince == 0:
 		a.aboveSince = g.now
 	case g.now-a.aboveSince >= closingTime:
-		own.Kept = load.Held
+		own.Kept = max(own.Kept, load.Held)
 	}
 	return a, own
 }
 
-// targets divides the group's places by demand. What nobody wants is spread evenly, as room for a burst.
-// This member's own part must have no Kept, so that it goes on closing connections.
+// targets returns what each member should have. A member that keeps more than it would get has that as its target, and the others divide
+// the rest. What this member cannot close is not in its own part, so that it goes on closing connections.
 func (g *group) targets(parts []Part) []int {
-	targets := make([]int, len(parts))
-	left := g.places
+	kept := make([]int, len(parts))
+	for {
+		targets := g.divide(parts, kept)
+		isSettled := true
+		for i, part := range parts {
+			if part.Kept > targets[i] {
+				kept[i] = part.Kept
+				isSettled = false
+			}
+		}
+		if isSettled {
+			return targets
+		}
+	}
+}
+
+// divide gives each member what it keeps, and divides the rest of the group's places by demand among those that keep nothing.
+// What nobody wants is spread evenly, as room for a burst.
+func (g *group) divide(parts []Part, kept []int) []int {
+	targets := slices.Clone(kept)
+	left := g.places - sum(kept)
 	grant := func(places int, wish func(Part) int) {
 		lacking := make([]int, len(parts))
 		for i, part := range parts {
-			if part.Kept == 0 {
+			if kept[i] == 0 {
 				lacking[i] = wish(part) - targets[i]
 			}
 		}
@@ -142,18 +175,27 @@ func (g *group) targets(parts []Part) []int {
 			left -= n
 		}
 	}
-	for i, part := range parts {
-		targets[i] = part.Kept
-		left -= part.Kept
-	}
-	grant(left, func(Part) int { return 1 })
+	// A place that is lent to a long transaction does not come back in time, so even an idle member has a few.
+	grant(left+g.missingShares, func(Part) int { return g.quarter })
 	// Listeners cannot take turns, so they come first. Half of the places are held back, so that they cannot crowd out all queries.
-	grant(left/2, func(p Part) int { return 1 + p.Listeners })
+	grant(left/2, func(p Part) int { return g.quarter + p.Listeners })
 	grant(left, func(p Part) int { return p.Demand })
 	for i := range targets {
 		targets[i] += max(left, 0) / len(targets)
 	}
 	return targets
+}
+
+// borrowed is what the targets need of the missing members' shares. It is 0 unless clients keep nearly all of the group's places.
+func (g *group) borrowed(targets []int) int {
+	return min(max(sum(targets)-g.places, 0), g.missingShares)
+}
+
+func sum(numbers []int) (total int) {
+	for _, n := range numbers {
+		total += n
+	}
+	return total
 }
 
 // unclaimed is negative if the claims add up to too much.

@@ -4,12 +4,15 @@
 //
 //  1. The members that answer each other form a group. Each member outside it counts for an equal share of the limit.
 //     If their limits or rolls differ, the lowest result holds.
-//  2. The group divides the rest by demand, listeners first, and spreads what nobody wants evenly. That gives each member its target.
+//  2. Each member of the group gets a quarter of an equal share. The group divides the rest by demand, listeners first, and spreads what
+//     nobody wants evenly. That gives each member its target.
 //  3. A member above its target closes connections, and lowers its claim afterwards. If it cannot, the others divide what it leaves.
 //  4. A member below its target claims a part of what is unclaimed. It uses the rise when the whole group has confirmed it. If the
 //     claims then add up to too much, it takes the rise back.
 //  5. While members disagree on the group, no rise is confirmed. If that lasts, each makes do with an equal share.
 //  6. Every member may have one connection.
+//  7. A member whose target is all held for long, and whose clients wait, takes a turn: it gets one more place, which the others give up.
+//  8. If clients keep so much that the group has no room for a quarter or a first turn, it comes from the shares of those outside the group.
 //
 // Another member is in one of three states:
 //
@@ -68,6 +71,9 @@ type Member struct {
 type Load struct {
 	Demand, Held int
 	Listeners    int // the part of Demand that is for LISTEN
+	LongHeld     int // the part of Held that listens, or has been with one client for a second or more
+	// LongHeldFor is how long the newest of those clients has had its connection.
+	LongHeldFor time.Duration
 }
 
 // Limits are how many connections this member may have. 0 means none.

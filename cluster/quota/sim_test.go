@@ -153,8 +153,8 @@ func settled(t *testing.T, seed uint64, size int, n network) (*world, *process) 
 	return w, moveLoad(t, w)
 }
 
-// moveLoad puts all load on one member, which must have 80 % of the limit after 5 s. The old peaks take 3 s of that.
-// On the bad network it gets 7 s, because each round of confirmations can take a second there.
+// moveLoad puts all load on one member. After 5 s it must have 80 % of the limit in a fleet of three, and 75 % in a larger one.
+// The old peaks take 3 s of that. On the bad network it gets 7 s, because each round of confirmations can take a second there.
 func moveLoad(t *testing.T, w *world) *process {
 	t.Helper()
 	busy := w.loadOnly(w.pick())
@@ -162,7 +162,11 @@ func moveLoad(t *testing.T, w *world) *process {
 	if w.network == bad {
 		w.run(2 * second)
 	}
-	if held := busy.held[w.primary]; held*5 < w.limit*4 {
+	percent := 80
+	if len(w.running()) > 3 {
+		percent = 75
+	}
+	if held := busy.held[w.primary]; 100*held < percent*w.limit {
 		t.Errorf("after %d steps the only busy member has %d of %d connections", w.now, held, w.limit)
 	}
 	return busy
@@ -249,21 +253,21 @@ func TestSurvivorsGetTheirShares(t *testing.T) {
 	busy.kill()
 	next := w.loadOnly(w.pick())
 	w.run(6 * second)
-	if held, want := next.held[w.primary], w.limit*2/3-1; held != want {
+	if held, want := next.held[w.primary], w.limit*2/3-w.limit/3/4; held != want {
 		t.Errorf("%d connections, want %d", held, want)
 	}
 }
 
 func TestOthersDivideWhatOneCannotGiveUp(t *testing.T) {
 	w, busy := settled(t, 1, 3, good)
-	busy.pinned = w.limit - 10
+	busy.pinned = w.limit - 11
 	for _, p := range w.processes {
 		p.demand = w.limit
 		w.run(5 * second)
 	}
 	for _, p := range w.processes {
 		if held := p.held[w.primary]; p != busy && held != 5 {
-			t.Errorf("a member has %d of the remaining 10 connections", held)
+			t.Errorf("a member has %d of the 10 connections that remain after the busy member's turn", held)
 		}
 	}
 	if w.excess > 0 {

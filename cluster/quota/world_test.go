@@ -32,6 +32,7 @@ type process struct {
 	recent    [3 * second]int // its last demands, whose peak the pools report
 	pinned    int             // connections to the primary that it cannot close
 	listeners int             // a part of demand
+	clients   *clients        // if not nil, these decide the demand and the connections at the primary
 	held      map[string]int
 	limits    Limits
 	inbox     map[int][]Note
@@ -164,6 +165,7 @@ func (w *world) step(p *process) {
 		if server == w.primary {
 			load.Demand = slices.Max(p.recent[:])
 			load.Listeners = p.listeners
+			load.LongHeld, load.LongHeldFor = w.longHeld(p)
 		}
 		loads[server] = load
 		w.pool(p, server) // The pools go on while the ledger decides.
@@ -188,6 +190,13 @@ func (w *world) demand(p *process, server string) int {
 	return p.demand
 }
 
+func (w *world) longHeld(p *process) (count int, newestFor time.Duration) {
+	if p.clients != nil {
+		return p.clients.longHeld, time.Duration(w.now-p.clients.newestLong) * Period
+	}
+	return min(p.pinned, p.held[w.primary]), time.Hour
+}
+
 func (p *process) limitAt(server string) int {
 	if limit, ok := p.limits.ByServer[server]; ok {
 		return limit
@@ -198,6 +207,11 @@ func (p *process) limitAt(server string) int {
 // pool opens connections at once, keeps idle ones, and takes up to half a second to close those above the limit.
 func (w *world) pool(p *process, server string) {
 	limit := p.limitAt(server)
+	if p.clients != nil && server == w.primary {
+		p.held[server] = p.clients.step(w.now, limit, p.held[server])
+		p.demand = len(p.clients.running) + len(p.clients.waiting)
+		return
+	}
 	p.held[server] = max(p.held[server], min(limit, w.demand(p, server)))
 	if (w.now+p.id)%5 == 0 {
 		p.held[server] = min(p.held[server], max(limit, p.pinned))

@@ -102,6 +102,10 @@ type Load struct {
 	Demand    int // at its peak in the last few seconds, and within the member's own limits
 	Held      int // includes logins that are under way
 	Listeners int // that are connected
+	// LongHeld counts the listeners, and the connections that one client has had for StuckAfter. The newest of those clients has had
+	// its connection for LongHeldFor.
+	LongHeld    int
+	LongHeldFor time.Duration
 }
 
 // Loads returns the load of each host that has a pool.
@@ -112,9 +116,25 @@ func (g *Ledger) Loads() map[string]Load {
 	for host, v := range g.servers {
 		v.divide()
 		least := v.leastPlaces()
-		loads[host] = Load{Demand: max(v.demand, least), Held: max(v.fleet.used, least), Listeners: v.listeners.used}
+		load := Load{Demand: max(v.demand, least), Held: max(v.fleet.used, least), Listeners: v.listeners.used}
+		load.LongHeld, load.LongHeldFor = v.longHeld()
+		loads[host] = load
 	}
 	return loads
+}
+
+func (v *server) longHeld() (count int, newestFor time.Duration) {
+	var all LongLeases
+	for s := range v.fleet.holders {
+		if !s.account.pool.Listens {
+			all.Count += s.long.Count
+			all.Newest = max(all.Newest, s.long.Newest)
+		}
+	}
+	if all.Count > 0 {
+		newestFor = v.ledger.now.Sub(all.Newest)
+	}
+	return all.Count + v.listeners.used, newestFor
 }
 
 // leastPlaces is what the member cannot give up: the places of its listeners, and one for queries beside them.

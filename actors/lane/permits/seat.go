@@ -36,10 +36,11 @@ type Seat struct {
 
 	demand  int
 	pace    time.Duration
-	logins  int  // that are under way
-	unused  int  // connections that have been idle for IdleAfter, as last reported
-	leaving int  // connections that it closes because Yield said so
-	isAsked bool // it shows its connections to Yield
+	long    LongLeases // as last reported
+	logins  int        // that are under way
+	unused  int        // connections that have been idle for IdleAfter, as last reported
+	leaving int        // connections that it closes because Yield said so
+	isAsked bool       // it shows its connections to Yield
 
 	want      Want
 	waitsAt   *limit // nil unless it is in a queue
@@ -162,6 +163,13 @@ type Usage struct {
 	Unused  int           // connections that have been idle for IdleAfter
 	MovedAt mono.Time     // when a connection last came to rest
 	Pace    time.Duration // how long its slower leases last, up to SlowestPace
+	Long    LongLeases
+}
+
+// LongLeases are the connections that one client has had for StuckAfter.
+type LongLeases struct {
+	Count  int
+	Newest mono.Time // when the latest of these leases began
 }
 
 // Report is called by a lane about once a second while it has connections, and more often while it waits.
@@ -169,6 +177,7 @@ func (s *Seat) Report(u Usage) {
 	s.ledger.lock()
 	defer s.ledger.unlock()
 	s.setDemand(u.Demand)
+	s.long = u.Long
 	s.unused, s.pace = u.Unused, u.Pace
 	if u.MovedAt > s.account.movedAt {
 		s.account.noteMove(u.MovedAt)

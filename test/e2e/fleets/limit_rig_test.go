@@ -20,8 +20,9 @@ import (
 
 const (
 	serverLimit = 24
-	mostOfLimit = 20 // at least 80 %
-	crowd       = 30 // clients that want more than the limit
+	quarter     = 2                       // of an equal share among three, which an idle member keeps
+	mostOfLimit = serverLimit - 2*quarter // at least 80 %
+	crowd       = 30                      // clients that want more than the limit
 	// ownConnections is what docs/fleet.md states for each member, outside the limit.
 	ownConnections = 7
 )
@@ -44,16 +45,20 @@ func startLimited(t testing.TB, members, limit int) limited {
 	return limited{StartFleet(t, fleet.Config{Members: members, Fleet: patientJoin, Change: withLimit(limit)}), t}
 }
 
-// load starts clients that each keep a server connection busy. Their application_name is the member's name.
+// namedURL gives a client the member's name as its application_name, by which a census knows its connection.
+func namedURL(m *fleet.Member) string {
+	return fmt.Sprintf("postgres://%s@%s/transaction?sslmode=disable&application_name=%s", fleet.User, m.Addr, m.Name)
+}
+
+// load starts clients that each keep a server connection busy.
 func (l limited) load(m *fleet.Member, clients int) *writer.Group {
-	url := fmt.Sprintf("postgres://%s@%s/transaction?sslmode=disable&application_name=%s", fleet.User, m.Addr, m.Name)
 	sleep := func(ctx context.Context, conn *pgx.Conn, _ string, _ int) (port int, err error) {
 		err = conn.QueryRow(ctx, "SELECT inet_server_port() FROM pg_sleep(0.1)", pgx.QueryExecModeSimpleProtocol).Scan(&port)
 		return port, err
 	}
 	group := new(writer.Group)
 	for i := range clients {
-		group.Start(writer.Client{Name: fmt.Sprint(m.Name, " ", i), Connect: writer.To(url), Transaction: sleep,
+		group.Start(writer.Client{Name: fmt.Sprint(m.Name, " ", i), Connect: writer.To(namedURL(m)), Transaction: sleep,
 			Pause: writer.Every(100 * time.Millisecond), Limit: poll.Patience})
 	}
 	l.t.Cleanup(group.End)
@@ -127,6 +132,12 @@ func (c *census) await(what string, isSo func() bool) {
 		defer c.mu.Unlock()
 		return isSo()
 	})
+}
+
+func (c *census) has(m *fleet.Member) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.byMember[m.Name]
 }
 
 // gives waits until each of the members has at least so many connections, and returns how long that took.

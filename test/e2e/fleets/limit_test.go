@@ -64,7 +64,7 @@ func TestFleetLimitWithAMissingMember(t *testing.T) {
 	l := startLimited(t, 3, serverLimit)
 	server := l.count(l.Primary())
 	first, second, third := l.Members[0], l.Members[1], l.Members[2]
-	const twoShares = serverLimit*2/3 - 1 // The idle member keeps one connection.
+	const twoShares = serverLimit*2/3 - quarter
 
 	cutOff := l.load(first, crowd)
 	server.gives(mostOfLimit, first)
@@ -93,20 +93,20 @@ func TestFleetLimitIsReloaded(t *testing.T) {
 	server := l.count(l.Primary())
 	clients := l.load(l.Members[0], crowd)
 	server.gives(crowd, l.Members[0])
-	for _, step := range []struct{ limit, want int }{{serverLimit, serverLimit - 2}, {2, 1}, {0, crowd}} {
+	for _, step := range []struct{ limit, want int }{{serverLimit, mostOfLimit}, {2, 1}, {0, crowd}} {
 		l.reload(step.limit)
 		server.await(fmt.Sprintf("%+v", step), func() bool { return server.pooled == step.want })
 	}
 	l.endWithoutErrors(clients)
 }
 
-// The idle member has one place, and needs a second for the queries of its listener.
+// The idle member gets a place for its listener, and keeps its quarter for queries.
 func TestFleetLimitMakesRoomForAListener(t *testing.T) {
 	t.Parallel()
 	l := startLimited(t, 3, serverLimit)
 	server := l.count(l.Primary())
 	l.load(l.Members[0], crowd)
-	server.gives(serverLimit-2, l.Members[0])
+	server.gives(mostOfLimit, l.Members[0])
 	worker, err := l.Members[1].Connect(t.Context(), "transaction")
 	Must(t, err)
 	defer writer.HangUp(worker)
@@ -114,7 +114,7 @@ func TestFleetLimitMakesRoomForAListener(t *testing.T) {
 		_, err = worker.Exec(t.Context(), sql)
 		Must(t, err, sql)
 	}
-	server.await("the busy member has made room", func() bool { return server.byMember[l.Members[0].Name] < serverLimit-2 })
+	server.await("the busy member has made room", func() bool { return server.byMember[l.Members[0].Name] < mostOfLimit })
 	server.stayedWithin(serverLimit, "a listener")
 }
 
@@ -147,7 +147,7 @@ func TestFleetLimitBesideAReleasedMember(t *testing.T) {
 	old, today := l.Members[0], l.Members[1]
 	loads := []*writer.Group{l.load(old, crowd), l.load(today, crowd)}
 	server.gives(serverLimit/3, old)
-	server.gives(serverLimit*2/3-1, today)
+	server.gives(serverLimit*2/3-quarter, today)
 	l.endWithoutErrors(loads...)
 	server.stayedWithin(serverLimit, "beside a released member")
 	if lines := old.Lines(time.Time{}, "another version"); len(lines) > 0 {
