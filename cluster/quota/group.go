@@ -95,7 +95,11 @@ func (g *group) settle(a account, server string, load Load) (account, Part) {
 	occupied := max(load.Held, min(a.usable, g.limit))
 	parts := make([]Part, 0, len(g.others)+1)
 	for _, s := range g.others {
-		parts = append(parts, s.At(server))
+		part := s.At(server)
+		if g.isUnusedQuarter(part, part.Kept) {
+			part.Kept = 0
+		}
+		parts = append(parts, part)
 	}
 	own := Part{Demand: load.Demand, Listeners: load.Listeners}
 	parts = slices.Insert(parts, g.rank, own)
@@ -128,6 +132,9 @@ func (g *group) settle(a account, server string, load Load) (account, Part) {
 	}
 
 	own.Claim = max(a.wanted, occupied)
+	if g.isUnusedQuarter(own, targets[g.rank]) {
+		own.Kept = targets[g.rank]
+	}
 	switch {
 	case load.Held <= a.usable:
 		a.aboveSince = 0
@@ -137,6 +144,12 @@ func (g *group) settle(a account, server string, load Load) (account, Part) {
 		own.Kept = max(own.Kept, load.Held)
 	}
 	return a, own
+}
+
+// isUnusedQuarter reports whether a member has so many places only because each gets a quarter. It tells the others that it keeps them,
+// for the sake of version 0.5, which would otherwise count on them and make no room for a turn. This version needs no telling.
+func (g *group) isUnusedQuarter(part Part, places int) bool {
+	return part.Demand < places && places <= g.quarter+part.Listeners
 }
 
 // targets returns what each member should have. A member that keeps more than it would get has that as its target, and the others divide

@@ -16,8 +16,8 @@ type Stamp = time.Duration
 type Part struct {
 	Demand, Claim int
 	Listeners     int // the part of Demand that is for LISTEN
-	// Kept is what the others must leave it, whatever their demand. That is the size of its turn, or the number of its connections if
-	// clients have kept it above its share for closingTime. Otherwise it is 0. Version 0.5 takes no turns, but makes room for them.
+	// Kept is what the others must leave it, whatever their demand: the size of its turn, its unused quarter, or the number of its
+	// connections if clients have kept it above its share for closingTime. Otherwise it is 0. Version 0.5 obeys it in all three cases.
 	Kept int
 }
 
