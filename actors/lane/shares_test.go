@@ -115,6 +115,30 @@ func TestFleetLimitFallsAndRises(t *testing.T) {
 	})
 }
 
+func TestLoadCountsLongLeases(t *testing.T) {
+	bubble(t, 1, func(r *rig) {
+		loadIs := func(count int, newestFor time.Duration) {
+			r.t.Helper()
+			if load := r.deps.Budgets.Loads()[onlyHost]; load.LongHeld != count || load.LongHeldFor.Round(time.Second) != newestFor {
+				r.t.Errorf("%+v, want %d held for %v", load, count, newestFor)
+			}
+		}
+		clients := r.clientsOf(key, 2)
+		first, second := clients[0], clients[1]
+		first.ask()
+		first.take()
+		loadIs(0, 0)
+		r.sleep(10 * time.Second)
+		second.ask()
+		held := second.take()
+		r.sleep(3 * time.Second)
+		loadIs(2, 3*time.Second)
+		second.give(held, pool.Clean)
+		r.sleep(2 * time.Second)
+		loadIs(1, 15*time.Second)
+	})
+}
+
 // A client holds its connection until the listener has one.
 func TestListenersUnderTheFleetLimit(t *testing.T) {
 	bubble(t, 1, func(r *rig) {

@@ -110,7 +110,7 @@ type waitScene struct {
 	mayWait int
 	// leastWork is the short transactions under the shared limit, in percent of those under fixed shares.
 	leastWork int
-	// mayExceedBy is 0, except in the case that the table of limits in docs/fleet.md lists.
+	// mayExceedBy is 0, except in the cases that the table of limits in docs/fleet.md lists.
 	mayExceedBy int
 }
 

@@ -106,9 +106,11 @@ func (l limited) count(server *fleet.Server) *census {
 }
 
 func (c *census) sample(ctx context.Context, conn *pgx.Conn) {
+	// A backend that is still starting has that state or none. It is left out, because it can lack its application_name for a moment.
 	const query = `SELECT array_agg(application_name) FILTER (WHERE NOT own), count(*) FILTER (WHERE own)
 		FROM (SELECT application_name, usename <> $1 OR application_name IN ('fencepost catalog', 'fencepost locks', 'fencepost login trial', 'fencepost cancel') AS own
-			FROM pg_stat_activity WHERE backend_type = 'client backend' AND usename <> current_user) a`
+			FROM pg_stat_activity WHERE backend_type = 'client backend' AND usename <> current_user
+				AND state <> 'starting') a`
 	var names []string
 	var own int
 	Should(c.t, conn.QueryRow(ctx, query, fleet.User).Scan(&names, &own))

@@ -80,23 +80,29 @@ func TestFleetLimitLeavesAnIdleMemberRoomForASlowStatement(t *testing.T) {
 	server.stayedWithin(serverLimit, "reports and a slow statement")
 }
 
-// The others run the last release in one case. It takes no turns itself, but makes room for one.
+// In one case the other members run the last release, which must make room too.
 func TestFleetLimitGivesATurnToAMemberWithPinnedClients(t *testing.T) {
 	t.Parallel()
-	for name, pinned := range map[string]int{"today": serverLimit / 3, "released": serverLimit / 2} {
+	for name, c := range map[string]struct {
+		pinned          int
+		isBesideRelease bool
+	}{
+		"an equal share":                {pinned: serverLimit / 3},
+		"more, beside the last release": {pinned: serverLimit / 2, isBesideRelease: true},
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			config := fleet.Config{Members: 3, Fleet: patientJoin, Change: withLimit(serverLimit)}
-			if name == "released" {
+			if c.isBesideRelease {
 				program, _ := ReleasedProgram(t, fetch.LastRelease)
 				config.Programs = []string{program, program}
 			}
 			l := limited{StartFleet(t, config), t}
 			server := l.count(l.Primary())
 			others, stuck := l.Members[:2], l.Members[2]
-			l.pin(stuck, "session", pinned)
+			l.pin(stuck, "session", c.pinned)
 			loads := []*writer.Group{l.load(others[0], crowd), l.load(others[1], crowd)}
-			server.gives((serverLimit-pinned)/2, others...)
+			server.gives((serverLimit-c.pinned)/2, others...)
 
 			loads = append(loads, l.load(stuck, 2))
 			l.serves(loads...)
