@@ -58,7 +58,8 @@ type Fleet struct {
 	// fleet_max_db_connections / fleet_size of them, but at least one. A lower max_db_connections still applies. 0 is no limit.
 	MaxDBConnections int `key:"fleet_max_db_connections" default:"0" min:"0" max:"1000000" unit:"connections" reload:"yes"`
 	// Maximum number of connections from the whole fleet to each server, for pools and LISTEN, however many members there are.
-	// The members divide it by their load, and each gets at least one. A lower max_server_connections still applies. 0 is no limit.
+	// The members divide it by their load, and an idle one keeps a quarter of an equal share. Each gets at least one.
+	// A lower max_server_connections still applies. 0 is no limit.
 	MaxServerConnections int `key:"fleet_max_server_connections" default:"0" min:"0" max:"1000000" unit:"connections" reload:"yes"`
 }
 
