@@ -123,6 +123,7 @@ func (hp *hostPool) leaveCongestion() {
 	hp.machine.Order = nil
 	hp.lane.stats.Congested--
 	hp.sibling.wantExtra(0)
+	hp.forgoExtra()
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	hp.entries(func(e *entry) {
@@ -151,7 +152,12 @@ func (hp *hostPool) hasRoom() bool {
 	if hp.machine.Waiting() > 0 || hp.sibling.other((*sibling).lacks) {
 		return false
 	}
-	return hp.machine.Free() > 0 || hp.seat.PoolUsed() < hp.lane.spec.Size
+	return hp.machine.Free() > 0 || !hp.isFull()
+}
+
+// isFull reports whether the pool has all the ordinary connections that pool_size allows, or that a shared limit does.
+func (hp *hostPool) isFull() bool {
+	return hp.seat.PoolUsed() >= hp.lane.spec.Size || hp.seat.IsHeldBack()
 }
 
 // kindOf reads a waiter's request, once for each checkout.

@@ -5,12 +5,14 @@ import (
 	"time"
 
 	"fencepost/actors/backend"
+	"fencepost/actors/lane/permits"
 	"fencepost/actors/lane/pool"
+	"fencepost/actors/lane/quick"
 	"fencepost/internal/mono"
 )
 
-// The connections of quick_pool_size are extra: they take no permit of pool_size, but one of each other limit. They give way whenever an
-// ordinary connection needs their place. One that is blocked cannot do that, so they never take the last permit of a limit.
+// The connections of quick_pool_size are extra: they take no permit of pool_size, but one of each other limit. Package permits keeps
+// places for them under those limits, and says when they must give way.
 
 const (
 	// extraRetry is how long no extra connection is opened after a login has failed.
@@ -71,14 +73,18 @@ func (o *overtaking) serveExtras() {
 	for {
 		idle, since := hp.machine.IdleExtra(), o.nextQuickSince()
 		s.offerExtra(idle != nil)
-		if idle == nil {
-			if since != 0 && hp.openExtra() {
+		if idle == nil && since != 0 {
+			if hp.openExtra(since) {
 				since = 0
 			}
 			s.wantExtra(since)
 			return
 		}
 		s.wantExtra(0)
+		hp.forgoExtra()
+		if idle == nil {
+			return
+		}
 		e := idle.Owner.(*entry)
 		if to := s.needsExtraMore(e, since); to != nil && s.give(e, to) {
 			continue
@@ -91,12 +97,16 @@ func (o *overtaking) serveExtras() {
 	}
 }
 
-// openExtra opens one if pool_size is used up and all other limits have room, and reports whether it has.
-func (hp *hostPool) openExtra() bool {
+// openExtra opens one if the pool is full and the shared limits allow it, and reports whether it has. since is when the quick waiter came.
+func (hp *hostPool) openExtra(since mono.Time) bool {
 	l := hp.lane
-	isFull := hp.machine.Count(pool.Dialling) == 0 && hp.seat.PoolUsed() >= l.spec.Size
+	isFull := hp.machine.Count(pool.Dialling) == 0 && hp.isFull()
 	mayOpen := isFull && !l.draining && !l.deps.Room.Reserved(hp.login())
-	if !mayOpen || !hp.acquireExtra() {
+	if !mayOpen {
+		hp.forgoExtra()
+		return false
+	}
+	if !hp.acquireExtra(since) {
 		return false
 	}
 	if l.shares && !hp.sibling.mayDial() {
@@ -107,12 +117,14 @@ func (hp *hostPool) openExtra() bool {
 	return true
 }
 
-func (hp *hostPool) acquireExtra() bool {
+func (hp *hostPool) acquireExtra(since mono.Time) bool {
 	l := hp.lane
 	if !hp.quickPool().extras.acquire(l.now(), l.spec.Quick) {
+		hp.forgoExtra()
 		return false
 	}
-	if !hp.seat.AcquireBeyond() {
+	hp.awaitsExtra = !hp.seat.AcquireExtra(l.now().Sub(since) >= quick.Slow)
+	if hp.awaitsExtra {
 		hp.quickPool().extras.release()
 		return false
 	}
@@ -120,10 +132,17 @@ func (hp *hostPool) acquireExtra() bool {
 	return true
 }
 
+func (hp *hostPool) forgoExtra() {
+	if hp.awaitsExtra {
+		hp.awaitsExtra = false
+		hp.seat.ForgoExtra()
+	}
+}
+
 func (hp *hostPool) returnExtra() {
 	hp.extraPermits--
 	hp.quickPool().extras.release()
-	hp.seat.ReleaseBeyond()
+	hp.seat.ReleaseExtra()
 	hp.reportLogins()
 }
 
@@ -133,18 +152,28 @@ func (hp *hostPool) yieldExtras() {
 		return
 	}
 	l := hp.lane
-	if !hp.seat.IsContended() && !hp.quickPool().extras.mustYield(l.now(), l.spec.Quick) {
-		return
-	}
-	var extras []*pool.Slot
-	hp.machine.Slots(func(s *pool.Slot) {
-		if s.IsExtra() {
-			extras = append(extras, s)
+	mustAllYield := hp.quickPool().extras.mustYield(l.now(), l.spec.Quick)
+	var yielding []*pool.Slot
+	hp.entries(func(e *entry) {
+		if e.slot.IsExtra() && (mustAllYield || e.mustYieldExtra()) {
+			yielding = append(yielding, e.slot)
 		}
 	})
-	for _, s := range extras {
+	for _, s := range yielding {
 		hp.step(pool.Retire{Slot: s, Why: pool.WhyYielded})
 	}
+}
+
+func (e *entry) mustYieldExtra() bool {
+	l, state := e.hp.lane, e.slot.State()
+	var c permits.Connection
+	if state == pool.Idle {
+		c.Idle = l.now().Sub(e.slot.Since())
+	}
+	if state != pool.Dialling && state != pool.Closing {
+		c.Age = l.loop.Now().Sub(e.b.OpenedAt())
+	}
+	return e.hp.seat.MustYieldExtra(c)
 }
 
 // offerExtra publishes whether an extra connection is idle here. s may be nil.

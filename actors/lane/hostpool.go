@@ -42,7 +42,8 @@ type hostPool struct {
 
 	overtaking   *overtaking // nil unless the pool is congested
 	pings        pings
-	extraPermits int // see extras.go
+	extraPermits int  // see extras.go
+	awaitsExtra  bool // the ledger may offer it a permit for an extra connection
 
 	checkWasLate time.Time // when a checkout last stopped waiting for server_check_query
 	diversions   diversions

@@ -18,6 +18,7 @@ type Pool struct {
 type Settings struct {
 	Size, Reserve          int    // pool_size and reserve_pool_size
 	Database, User, Server int    // max_db_connections, max_user_connections and max_server_connections
+	Quick                  int    // quick_pool_size
 	DBName                 string // the database's name on the server
 }
 
@@ -28,13 +29,15 @@ type account struct {
 	limits []*limit // by scope, so the pool's own is the first
 	seats  []*Seat
 
-	beyond int // connections that count under the shared limits only
+	quick  int // quick_pool_size
+	extras int // connections of quick_pool_size
+	beyond int // other connections that count under the shared limits only
 	demand peak
 	share  int
 	// starvedSince outlasts a login for which the server had no room, so that the pool keeps its place in the queue.
 	starvedSince mono.Time
 
-	movedAt   mono.Time // when a connection last came to rest, was opened or was closed
+	movedAt   mono.Time // when an ordinary connection last came to rest, was opened or was closed
 	wasHelped bool      // it has got a permit for being stuck, and nothing has moved since
 }
 
@@ -71,7 +74,7 @@ func (a *account) close() {
 func (a *account) own() *limit      { return a.limits[0] }
 func (a *account) shared() []*limit { return a.limits[1:] }
 
-// held is the number of the pool's connections that are to stay.
+// held is the number of the pool's connections that are to stay, other than the extra ones.
 func (a *account) held() int { return a.own().used - a.own().leaving + a.beyond }
 
 // count adds n permits under all limits.
@@ -91,6 +94,10 @@ func (a *account) countBeyond(n int) {
 
 func (a *account) configure(c Settings) {
 	a.own().reserve = c.Reserve
+	a.quick = c.Quick
+	for _, l := range a.shared() {
+		l.tenancy.quick = max(l.tenancy.quick, c.Quick) // The next division finds out if it has fallen.
+	}
 	sizes := [...]int{ofPool: c.Size, ofDatabase: c.Database, ofUser: c.User, ofServer: c.Server}
 	// All sizes change before anybody is served, because one may rise while another falls.
 	for _, l := range a.limits {
@@ -110,12 +117,15 @@ func (a *account) configure(c Settings) {
 func (a *account) move(from, to *limit) {
 	for _, s := range a.seats {
 		s.withdraw()
+		s.extra.dequeue()
 	}
-	used, leaving := a.own().used+a.beyond, a.own().leaving
+	used, leaving := a.own().used+a.extras+a.beyond, a.own().leaving
 	from.used -= used
+	from.extras -= a.extras
 	from.leaving -= leaving
 	from.remove(a)
 	to.used += used
+	to.extras += a.extras
 	to.leaving += leaving
 	to.accounts = append(to.accounts, a)
 	a.limits[slices.Index(a.limits, from)] = to

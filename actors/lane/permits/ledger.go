@@ -3,7 +3,7 @@
 //
 // A Ledger has an account for each pool on each server, and each lane of that pool has a Seat there. A seat that gets no permit waits in
 // the queue of a full limit (queue.go). Its rank there depends on its pool's share (shares.go), and decides which connections other seats
-// close for it (yield.go). Decision 0106 has the reasons.
+// close for it (yield.go). A limit keeps a few places for quick transactions (headroom.go). Decision 0106 has the reasons.
 //
 // Everything is safe for any goroutine. The package has no timer: seats call Report at their ticks.
 package permits
@@ -90,6 +90,7 @@ func (v *server) setFleetLimit(host string) {
 		size = v.ledger.fleetOthers
 	}
 	v.fleet.setSize(size)
+	v.retainHeadroom()
 	if size > 0 {
 		size--
 	}
@@ -99,8 +100,8 @@ func (v *server) setFleetLimit(host string) {
 
 // Load is what a member wants and has at one server. Demand and Held include listeners, and at least one place for queries beside them.
 type Load struct {
-	Demand    int // at its peak in the last few seconds, and within the member's own limits
-	Held      int // includes logins that are under way
+	Demand    int // at its peak in the last few seconds, and within the member's own limits, plus headroom while there is work
+	Held      int // includes logins that are under way, and headroom that the member retains above its share
 	Listeners int // that are connected
 	// LongHeld counts the listeners, and the connections that one client has had for StuckAfter. The newest of those clients has had
 	// its connection for LongHeldFor.
@@ -115,8 +116,12 @@ func (g *Ledger) Loads() map[string]Load {
 	loads := make(map[string]Load, len(g.servers))
 	for host, v := range g.servers {
 		v.divide()
+		v.retainHeadroom()
 		least := v.leastPlaces()
 		load := Load{Demand: max(v.demand, least), Held: max(v.fleet.used, least), Listeners: v.listeners.used}
+		if v.fleet.retained > v.fleet.size {
+			load.Held = max(load.Held, v.fleet.retained)
+		}
 		load.LongHeld, load.LongHeldFor = v.longHeld()
 		loads[host] = load
 	}

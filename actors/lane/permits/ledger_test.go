@@ -13,6 +13,7 @@ import (
 type fakeLane struct {
 	*Seat
 	held    int
+	extras  int
 	offered func(*fakeLane)
 }
 
@@ -29,15 +30,20 @@ func join(g *Ledger, p Pool, c Settings, offered func(*fakeLane)) *fakeLane {
 func TestRandomUse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for seed := range uint64(200) {
-			useRandomly(t, seed)
+			useRandomly(t, seed, false)
+			useRandomly(t, seed, true)
 		}
 	})
 }
 
-func useRandomly(t *testing.T, seed uint64) {
+func useRandomly(t *testing.T, seed uint64, hasHeadroom bool) {
 	r, g := rand.New(rand.NewPCG(seed, 1)), NewLedger()
 	settings := func() Settings {
-		return Settings{Size: 1 + r.IntN(4), Database: r.IntN(4), User: r.IntN(4), Server: r.IntN(6), DBName: fmt.Sprint(r.IntN(2))}
+		c := Settings{Size: 1 + r.IntN(4), Database: r.IntN(4), User: r.IntN(4), Server: r.IntN(6), DBName: fmt.Sprint(r.IntN(2))}
+		if hasHeadroom {
+			c.Database, c.User, c.Server, c.Quick = 3*c.Database, 3*c.User, 3*c.Server, min(r.IntN(8), 2)
+		}
+		return c
 	}
 	var lanes []*fakeLane
 	for range 8 {
@@ -47,9 +53,12 @@ func useRandomly(t *testing.T, seed uint64) {
 	for step := range 400 {
 		before := usedByLanes(lanes)
 		l := lanes[r.IntN(len(lanes))]
-		if r.IntN(20) == 0 {
+		switch {
+		case r.IntN(20) == 0:
 			l.Configure(settings())
-		} else {
+		case hasHeadroom && r.IntN(4) == 0:
+			l.actOnExtras(r)
+		default:
 			l.act(r)
 		}
 		for lim, n := range usedByLanes(lanes) {
@@ -57,9 +66,9 @@ func useRandomly(t *testing.T, seed uint64) {
 			switch {
 			case n != lim.used:
 				t.Fatalf("seed %d, step %d: %d permits are out, and %d counted", seed, step, n, lim.used)
-			case hasGrown && lim.excess() > 0:
+			case hasGrown && lim.excess() > 0 && n > lim.retained:
 				t.Fatalf("seed %d, step %d: %d permits under a limit of %d", seed, step, n, lim.size)
-			case len(lim.queue) > 0 && lim.hasRoomFor(lim.queue[0]):
+			case !hasHeadroom && len(lim.queue) > 0 && lim.hasRoomFor(lim.queue[0]): // Headroom that is given up is served at the next tick.
 				t.Fatalf("seed %d, step %d: a seat waits beside a free place", seed, step)
 			}
 		}
@@ -67,6 +76,9 @@ func useRandomly(t *testing.T, seed uint64) {
 	for _, l := range lanes {
 		for range l.held {
 			l.Release()
+		}
+		for range l.extras {
+			l.ReleaseExtra()
 		}
 		l.Leave()
 	}
@@ -102,12 +114,32 @@ func (l *fakeLane) act(r *rand.Rand) {
 	}
 }
 
+func (l *fakeLane) actOnExtras(r *rand.Rand) {
+	switch n := r.IntN(4); {
+	case n < 2:
+		if l.AcquireExtra(n == 0) {
+			l.extras++
+		}
+	case n == 2:
+		l.ForgoExtra()
+	case l.extras > 0:
+		l.extras--
+		l.ReleaseExtra()
+	}
+}
+
 func usedByLanes(lanes []*fakeLane) map[*limit]int {
 	used := map[*limit]int{}
 	for _, l := range lanes {
 		for _, lim := range l.account.limits {
 			used[lim] += l.held
 			if l.isOffered {
+				used[lim]++
+			}
+		}
+		for _, lim := range l.account.shared() {
+			used[lim] += l.extras
+			if l.extra.isOffered {
 				used[lim]++
 			}
 		}

@@ -36,7 +36,7 @@ var settings = [scopes]string{
 	shownForServer:   pgerr.LimitOfServer,
 }
 
-// limit is one limit on one server. Its queue is empty unless it is full.
+// limit is one limit on one server. Its queue is empty unless it is full, or has only its headroom left.
 type limit struct {
 	server   *server
 	scope    scope
@@ -48,6 +48,10 @@ type limit struct {
 	used    int // permits that are handed out or offered
 	leaving int // of those, so many belong to connections that are being closed for others
 	kept    int // free places that are set aside; see Seat.keep
+
+	extras   int // permits of used that are for extra connections
+	tenancy  tenancy
+	retained int // see server.retainHeadroom
 
 	queue   queue
 	waiting [ranks]int
@@ -91,7 +95,13 @@ func (l *limit) hasRoomFor(s *Seat) bool {
 	if l.size == NoLimit {
 		return true
 	}
+	if s.isExtra {
+		return l.scope == ofPool || l.hasRoomForExtra(s)
+	}
 	free := l.places() - l.used - l.kept
+	if !s.mayUseHeadroom() {
+		free -= l.unusedHeadroom()
+	}
 	if slices.Contains(s.kept, l) {
 		free++
 	}

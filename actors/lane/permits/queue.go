@@ -70,6 +70,9 @@ func (s *Seat) waitAt(l *limit) {
 	if s.waitsAt == nil {
 		s.rank, s.since = wantsMore, s.ledger.now
 	}
+	if s.isExtra {
+		s.rank = starved
+	}
 	if slices.Contains(s.kept, l) { // The limit has fallen, so the place is gone.
 		s.kept = without(s.kept, l)
 		l.kept--
@@ -133,7 +136,8 @@ func (s *Seat) isStuck() bool {
 	a := s.account
 	isAtSharedLimit := s.waitsAt != nil && s.waitsAt.scope != ofPool
 	standsStill := s.want.HasWaitedLong && a.own().used > 0 && s.ledger.now.Sub(a.movedAt) >= max(StuckAfter, 2*s.pace)
-	return isAtSharedLimit && standsStill && !a.wasHelped
+	// While headroom is lacking, the place would go to that, and the pool that has made way would take it back.
+	return isAtSharedLimit && standsStill && !a.wasHelped && s.waitsAt.shortfall() == 0
 }
 
 func (a *account) noteMove(at mono.Time) { a.movedAt, a.wasHelped = at, false }
@@ -169,30 +173,38 @@ func serve(limits ...*limit) {
 
 func nextToServe(limits []*limit) (next *Seat) {
 	for _, l := range limits {
-		if len(l.queue) == 0 || !l.hasRoomFor(l.queue[0]) {
-			continue
-		}
-		if next == nil || l.queue[0].isBefore(next) {
-			next = l.queue[0]
+		for _, s := range l.contenders() {
+			isEarlier := next == nil || s.isBefore(next)
+			if isEarlier && l.hasRoomFor(s) {
+				next = s
+			}
 		}
 	}
 	return next
 }
 
-func (s *Seat) take() {
-	if s.isStuck() {
-		s.account.wasHelped = true
+// contenders are the seats that may be the next to get a place. Headroom is not for everybody, so its users pass those before them.
+func (l *limit) contenders() []*Seat {
+	if len(l.queue) > 1 && l.headroom() == 0 {
+		return l.queue[:1]
 	}
-	s.account.movedAt = s.ledger.now
+	return l.queue
+}
+
+func (s *Seat) take() {
+	if a := s.account; !s.isExtra {
+		a.wasHelped = a.wasHelped || s.isStuck()
+		a.movedAt = s.ledger.now
+	}
 	s.dequeue()
 	s.dropKept()
-	s.account.count(1)
+	s.count(1)
 }
 
 // keep sets a free place aside for a while, for a seat that has a claim to it and must now wait at another limit. Otherwise a pool
 // whose database and user are both at their limits would never find both free at once.
 func (s *Seat) keep(l *limit) {
-	if s.rank == wantsMore || slices.Contains(s.kept, l) {
+	if s.rank == wantsMore || s.isExtra || slices.Contains(s.kept, l) {
 		return
 	}
 	l.kept++

@@ -33,6 +33,8 @@ type Seat struct {
 	ledger  *Ledger
 	account *account
 	lane    Lane
+	extra   *Seat // waits for the lane's extra connections; it is not among the account's seats
+	isExtra bool  // this is such a seat
 
 	demand  int
 	pace    time.Duration
@@ -58,6 +60,7 @@ func (g *Ledger) Join(p Pool, c Settings, lane Lane) *Seat {
 	defer g.unlock()
 	a := g.server(p.Host).account(p, c.DBName)
 	s := &Seat{ledger: g, account: a, lane: lane}
+	s.extra = &Seat{ledger: g, account: a, lane: lane, isExtra: true}
 	a.seats = append(a.seats, s)
 	a.configure(c)
 	return s
@@ -78,7 +81,9 @@ func (s *Seat) Leave() {
 	if !slices.Contains(a.seats, s) {
 		return
 	}
+	s.extra.dequeue()
 	s.withdraw()
+	s.extra.decline()
 	s.decline()
 	s.setDemand(0)
 	s.setLogins(0)
@@ -102,6 +107,7 @@ func (s *Seat) Acquire(want Want) bool {
 	}
 	s.want = want
 	s.setDemand(max(s.demand, want.Demand))
+	s.account.refreshHeadroom()
 	full := s.fullLimit()
 	switch {
 	case full == nil:
@@ -142,9 +148,18 @@ func (s *Seat) Decline() {
 func (s *Seat) decline() {
 	if s.isOffered {
 		s.isOffered = false
-		s.account.count(-1)
+		s.count(-1)
 		serve(s.account.limits...)
 	}
+}
+
+// count adds n permits of the kind for which the seat waits.
+func (s *Seat) count(n int) {
+	if s.isExtra {
+		s.account.countExtras(n)
+		return
+	}
+	s.account.count(n)
 }
 
 // Release gives a permit back.
@@ -161,7 +176,7 @@ func (s *Seat) Release() {
 type Usage struct {
 	Demand  int
 	Unused  int           // connections that have been idle for IdleAfter
-	MovedAt mono.Time     // when a connection last came to rest
+	MovedAt mono.Time     // when an ordinary connection last came to rest
 	Pace    time.Duration // how long its slower leases last, up to SlowestPace
 	Long    LongLeases
 }
@@ -188,6 +203,7 @@ func (s *Seat) Report(u Usage) {
 	for _, l := range s.account.limits {
 		l.relax()
 	}
+	s.restoreHeadroom()
 	enforce(s.account.limits...)
 }
 

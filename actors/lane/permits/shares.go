@@ -61,14 +61,24 @@ func (v *server) divide() {
 		a.share += a.beyond
 	}
 	divideEach(v.limits[:ofFleet])
-	v.demand = 0
-	for _, a := range all {
-		v.demand += a.share
-	}
+	v.demand = demandOf(all)
 	divideEach(v.limits[ofFleet:])
 	for _, a := range all {
 		a.rerank()
 	}
+}
+
+// demandOf adds the headroom to the shares, so that it costs a member with little work none of the places that it needs.
+func demandOf(all []*account) int {
+	var ordinary, extras, headroom int
+	for _, a := range all {
+		if a.share > 0 {
+			ordinary += a.share
+			extras += a.extras
+			headroom = max(headroom, a.quick)
+		}
+	}
+	return ordinary + max(extras, headroom)
 }
 
 // divideEach may take the limits of one scope in any order, because they have no pool in common.
@@ -79,11 +89,12 @@ func divideEach(byScope []map[string]*limit) {
 			if l.size == NoLimit {
 				continue
 			}
+			l.countTenancy()
 			demands = demands[:0]
 			for _, a := range l.accounts {
 				demands = append(demands, a.share)
 			}
-			for i, n := range share.Divide(l.places(), demands) {
+			for i, n := range share.Divide(l.places()-l.headroom(), demands) {
 				l.accounts[i].share = n
 			}
 		}

@@ -49,7 +49,7 @@ func (l *limit) canMakeWayFor(a *account) bool {
 		switch {
 		case other == a:
 		case !other.pool.Listens:
-			pooled += other.own().used + other.beyond
+			pooled += other.own().used + other.extras + other.beyond
 		case other.own().used == 0 && other.demand.present > 0:
 			waitingListeners++
 		}

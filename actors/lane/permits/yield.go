@@ -44,9 +44,11 @@ func (l *limit) turn(c Connection) time.Duration {
 func (s *Seat) Yield(c Connection) (mustClose, isAsked bool) {
 	s.ledger.lock()
 	defer s.ledger.unlock()
+	s.account.divideIfShort()
 	for _, l := range s.account.limits {
-		mustClose = mustClose || l.excess()+s.claimants(l, c) > l.leaving
-		isAsked = isAsked || l.lack() > 0
+		owed := s.account.owes(l)
+		mustClose = mustClose || max(l.excess(), owed)+s.claimants(l, c) > l.leaving
+		isAsked = isAsked || l.lack() > 0 || owed > l.leaving
 	}
 	if mustClose {
 		s.countLeaving(1)
@@ -135,7 +137,7 @@ func (s *Seat) ask() {
 // holders iterates over the seats of the pools that have connections under the limit.
 func (l *limit) holders(yield func(*Seat) bool) {
 	for _, a := range l.accounts {
-		if a.held() == 0 {
+		if a.held()+a.extras == 0 {
 			continue
 		}
 		for _, s := range a.seats {
