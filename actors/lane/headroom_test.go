@@ -182,7 +182,7 @@ func TestMemberRetainsItsHeadroom(t *testing.T) {
 		r.wantBlocked(waiters, 0)
 		budgets.SetFleetLimits(nil, 6)
 		wantLoad("after its share has fallen", Load{Demand: 22, Held: 12})
-		r.passes(fast, 250*time.Millisecond)
+		r.passes(slices.Concat(fast, r.clientsOf(tenantKey(0, 0), 1)), 250*time.Millisecond)
 
 		for _, give := range giveBack {
 			give()

@@ -45,6 +45,9 @@ func (o *overtaking) followHolder(e *entry) {
 		e.endRun(true)
 		present.Began = o.hp.lane.now()
 	}
+	if hasEnded && lastsOn {
+		o.passTrialOn(e.run)
+	}
 	switch {
 	case e.run == nil && !present.IsOver:
 		mayBeOldTrial := e.slot.IsExtra() && e.slot.Since() < o.joined
@@ -55,4 +58,15 @@ func (o *overtaking) followHolder(e *entry) {
 		defer o.mu.Unlock()
 		e.run.Shown = present.Statement
 	}
+}
+
+// passTrialOn takes a run whose client stays pinned. In a pool that a shared limit keeps below its size, the places of the extra connections
+// are taken from ordinary work. Without further trials, that work would wait beside a free place for as long as the client stays.
+func (o *overtaking) passTrialOn(run *quick.Run) {
+	if o.hp.seat.PoolUsed() >= o.hp.lane.spec.Size {
+		return
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.known.EndTrial(run)
 }

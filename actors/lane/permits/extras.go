@@ -58,13 +58,11 @@ func (a *account) countExtras(n int) {
 
 // hasRoomForExtra is careful with the last place, because an extra connection that is blocked cannot give way to another pool.
 func (l *limit) hasRoomForExtra(s *Seat) bool {
-	free := l.placesForExtras() - l.used - l.kept
+	free := l.placesFor(s) - l.used - l.kept
 	isNeeded := s.account.extras == 0 || s.want.HasWaitedLong
 	mayTakeLast := isNeeded && l.headroom() > 0
 	return free > 1 || free == 1 && mayTakeLast
 }
-
-func (l *limit) placesForExtras() int { return max(l.places(), l.retained) }
 
 // MustYieldExtra reports whether the lane must close an extra connection, as soon as no client holds it.
 func (s *Seat) MustYieldExtra(c Connection) bool {
@@ -77,7 +75,7 @@ func (l *limit) needsPlaceOfExtra(of *account, c Connection) bool {
 	switch {
 	case l.size == NoLimit:
 		return false
-	case l.used > l.placesForExtras():
+	case l.used > l.placesWithRetained():
 		return true
 	case len(l.queue) == 0:
 		return false

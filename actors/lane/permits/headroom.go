@@ -36,7 +36,9 @@ func (l *limit) headroom() int {
 		return 0
 	}
 	poolsTakeTurns := l.tenancy.busy > l.places()
-	if poolsTakeTurns || slices.ContainsFunc(l.queue, (*Seat).isExempt) {
+	// Sessions get no more than their first connection from what a member retains above its share, so their wait does not end that.
+	isClaimed := !l.retains() && slices.ContainsFunc(l.queue, (*Seat).isExempt)
+	if poolsTakeTurns || isClaimed {
 		return 0
 	}
 	room := max(l.places()-l.tenancy.exempt, 0)
@@ -52,11 +54,20 @@ func (s *Seat) isExempt() bool { return s.account.quick == 0 }
 // mayUseHeadroom does not hold for a connection that is opened ahead of demand.
 func (s *Seat) mayUseHeadroom() bool {
 	isFirst := s.account.own().used == 0 && s.want.Demand > 0
-	return s.isExempt() || s.isExtra || isFirst
+	return s.isExtra || isFirst
 }
 
-// unusedHeadroom is the number of free places that ordinary work must leave.
-func (l *limit) unusedHeadroom() int { return max(l.headroom()-l.extras, 0) }
+// placesFor is the number of permits up to which a seat may get one.
+func (l *limit) placesFor(s *Seat) int {
+	headroom := l.headroom()
+	switch {
+	case headroom > 0 && s.mayUseHeadroom():
+		return l.placesWithRetained()
+	case s.isExempt():
+		return l.places()
+	}
+	return l.places() - max(headroom-l.extras, 0)
+}
 
 // shortfall is the number of places of the headroom that other connections than extra ones have.
 func (l *limit) shortfall() int {
@@ -115,3 +126,7 @@ func (v *server) retainHeadroom() {
 	needed := min(l.used-l.extras+l.headroom(), v.demand)
 	l.retained = max(min(l.retained, needed), l.size)
 }
+
+func (l *limit) retains() bool { return l.scope == ofFleet && l.retained > l.size }
+
+func (l *limit) placesWithRetained() int { return max(l.places(), l.retained) }

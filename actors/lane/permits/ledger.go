@@ -119,7 +119,7 @@ func (g *Ledger) Loads() map[string]Load {
 		v.retainHeadroom()
 		least := v.leastPlaces()
 		load := Load{Demand: max(v.demand, least), Held: max(v.fleet.used, least), Listeners: v.listeners.used}
-		if v.fleet.retained > v.fleet.size {
+		if v.fleet.retains() {
 			load.Held = max(load.Held, v.fleet.retained)
 		}
 		load.LongHeld, load.LongHeldFor = v.longHeld()

@@ -98,10 +98,7 @@ func (l *limit) hasRoomFor(s *Seat) bool {
 	if s.isExtra {
 		return l.scope == ofPool || l.hasRoomForExtra(s)
 	}
-	free := l.places() - l.used - l.kept
-	if !s.mayUseHeadroom() {
-		free -= l.unusedHeadroom()
-	}
+	free := l.placesFor(s) - l.used - l.kept
 	if slices.Contains(s.kept, l) {
 		free++
 	}

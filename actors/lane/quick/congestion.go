@@ -117,6 +117,14 @@ func (c *Congestion) End(now mono.Time, run *Run, isComplete bool) (lentUntil mo
 	return now.Add(min(held, maxLoan))
 }
 
+// EndTrial lets other kinds be tried while a run goes on. Its own kind still waits.
+func (c *Congestion) EndTrial(run *Run) {
+	if run.IsTrial {
+		run.IsTrial = false
+		c.trials--
+	}
+}
+
 // Forget is End for a run from which nothing can be learnt.
 func (c *Congestion) Forget(run *Run) {
 	at := slices.Index(c.runs, run)
