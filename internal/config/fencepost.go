@@ -351,6 +351,7 @@ type Fencepost struct {
 
 	// Number of extra server connections for quick transactions, while slow ones fill a pool. Above 0, quick transactions may also
 	// overtake in its queue (docs/holders.md). With 0, clients are served in order of arrival. Session mode ignores it.
+	// Limits such as max_server_connections keep this many places for quick transactions, up to a fifth.
 	QuickPoolSize int `group:"Reserves and further limits" key:"quick_pool_size" default:"0" min:"0" max:"1000" unit:"connections" reload:"yes"`
 	// Number of extra server connections that a full pool may open once a client has waited for reserve_pool_timeout. Use it to
 	// absorb bursts.
