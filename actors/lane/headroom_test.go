@@ -162,15 +162,15 @@ func TestMemberRetainsItsHeadroom(t *testing.T) {
 	onLoops(t, func(r *rig) {
 		r.spec.Size = 20
 		budgets := r.deps.Budgets
-		wantLoad := func(what string, want Load) {
-			if load := budgets.Loads()[onlyHost]; load != want {
-				r.t.Errorf("%s: %+v, want %+v", what, load, want)
+		wantLoad := func(what string, demand, held int) {
+			if load := budgets.Loads()[onlyHost]; load.Demand != demand || load.Held != held {
+				r.t.Errorf("%s: %+v, want a demand of %d and %d held", what, load, demand, held)
 			}
 		}
 		budgets.SetFleetLimits(nil, 12)
 		fast := r.ofKind(2, 1)
 		r.passes(fast, time.Millisecond)
-		wantLoad("with one client", Load{Demand: 3, Held: r.server.Open()})
+		wantLoad("with one client", 3, r.server.Open())
 
 		holders, waiters := r.ofKind(1, 10), r.ofKind(1, 10)
 		var giveBack []func()
@@ -181,7 +181,7 @@ func TestMemberRetainsItsHeadroom(t *testing.T) {
 		}
 		r.wantBlocked(waiters, 0)
 		budgets.SetFleetLimits(nil, 6)
-		wantLoad("after its share has fallen", Load{Demand: 22, Held: 12})
+		wantLoad("after its share has fallen", 22, 12)
 		r.passes(slices.Concat(fast, r.clientsOf(tenantKey(0, 0), 1)), 250*time.Millisecond)
 
 		for _, give := range giveBack {
