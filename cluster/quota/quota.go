@@ -71,7 +71,7 @@ type Member struct {
 type Load struct {
 	Demand, Held int
 	Listeners    int // the part of Demand that is for LISTEN
-	LongHeld     int // the part of Held that listens, or has been with one client for a second or more
+	LongHeld     int // the places that listen, have been with one client for a second or more, or are kept for quick transactions
 	// LongHeldFor is how long the newest of those clients has had its connection.
 	LongHeldFor time.Duration
 }

@@ -30,23 +30,35 @@ func (l *limit) countTenancy() {
 }
 
 // headroom is the number of places that the limit keeps now. A limit that a server has shown keeps none, because other programs would take them.
-func (l *limit) headroom() int {
+func (l *limit) headroom() int { return l.headroomOf(l.places()) }
+
+// headroomOf is what the limit would keep if it had so many places.
+func (l *limit) headroomOf(places int) int {
 	isOurs := l.scope != ofPool && l.scope <= ofFleet
 	if l.tenancy.quick == 0 || l.size == NoLimit || !isOurs {
 		return 0
 	}
-	poolsTakeTurns := l.tenancy.busy > l.places()
+	poolsTakeTurns := l.tenancy.busy > places
 	// Sessions get no more than their first connection from what a member retains above its share, so their wait does not end that.
 	isClaimed := !l.retains() && slices.ContainsFunc(l.queue, (*Seat).isExempt)
 	if poolsTakeTurns || isClaimed {
 		return 0
 	}
-	room := max(l.places()-l.tenancy.exempt, 0)
+	room := max(places-l.tenancy.exempt, 0)
 	if l.scope == ofFleet && room > 1 {
 		// A member's share is rounded up, so even one of two places is kept. Such a share grows, unless a lock holds the rest of the limit.
 		room += placesPerHeadroom - 1
 	}
 	return min(l.tenancy.quick, room/placesPerHeadroom)
+}
+
+// filledBy is the highest size of the limit at which so many ordinary connections leave no room for another.
+func (l *limit) filledBy(ordinary int) int {
+	size := ordinary
+	for size+1-max(l.headroomOf(size+1), l.extras) <= ordinary {
+		size++
+	}
+	return size
 }
 
 func (s *Seat) isExempt() bool { return s.account.quick == 0 }

@@ -103,8 +103,8 @@ type Load struct {
 	Demand    int // at its peak in the last few seconds, and within the member's own limits, plus headroom while there is work
 	Held      int // includes logins that are under way, and headroom that the member retains above its share
 	Listeners int // that are connected
-	// LongHeld counts the listeners, and the connections that one client has had for StuckAfter. The newest of those clients has had
-	// its connection for LongHeldFor.
+	// LongHeld counts the places that a waiting client cannot get soon: those of listeners, the headroom, and the connections that one
+	// client has had for StuckAfter. The newest of those clients has had its connection for LongHeldFor.
 	LongHeld    int
 	LongHeldFor time.Duration
 }
@@ -139,7 +139,7 @@ func (v *server) longHeld() (count int, newestFor time.Duration) {
 	if all.Count > 0 {
 		newestFor = v.ledger.now.Sub(all.Newest)
 	}
-	return all.Count + v.listeners.used, newestFor
+	return v.fleet.filledBy(all.Count + v.listeners.used), newestFor
 }
 
 // leastPlaces is what the member cannot give up: the places of its listeners, and one for queries beside them.

@@ -181,7 +181,7 @@ type Usage struct {
 	Long    LongLeases
 }
 
-// LongLeases are the connections that one client has had for StuckAfter.
+// LongLeases are the ordinary connections that one client has had for StuckAfter.
 type LongLeases struct {
 	Count  int
 	Newest mono.Time // when the latest of these leases began

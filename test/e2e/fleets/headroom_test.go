@@ -54,6 +54,7 @@ func TestFleetLimitKeepsPlacesForQuickTransactions(t *testing.T) {
 		})
 	})
 	quickClientsPass(first)
+	quickClientsPass(second)
 	quickClientsPass(third)
 	login(first, "session").Asks(t, "SELECT 1", "1")
 

@@ -112,6 +112,23 @@ func TestFleetLimitGivesATurnToAMemberWithPinnedClients(t *testing.T) {
 	}
 }
 
+// The rest of the member's share is kept for quick transactions, and is of no use to its slow ones.
+func TestFleetLimitGivesATurnBesideThePlacesForQuickTransactions(t *testing.T) {
+	t.Parallel()
+	const pinned = serverLimit/3 - 2
+	l := limited{StartFleet(t, fleet.Config{Members: 3, Fleet: patientJoin, Change: withLimit(serverLimit), Lines: []string{"quick_pool_size = 2"}}), t}
+	server := l.count(l.Primary())
+	others, stuck := l.Members[:2], l.Members[2]
+	l.pin(stuck, "transaction", pinned)
+	loads := []*writer.Group{l.load(others[0], crowd), l.load(others[1], crowd)}
+	server.gives(pinned, others...)
+
+	loads = append(loads, l.load(stuck, 10))
+	l.serves(loads[2])
+	l.endWithoutErrors(loads...)
+	server.stayedWithin(serverLimit, "a turn")
+}
+
 func TestFleetLimitKeepsNoLastPlaceForAMissingMember(t *testing.T) {
 	t.Parallel()
 	const limit = 30
