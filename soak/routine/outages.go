@@ -11,8 +11,8 @@ import (
 
 // This file has the steps that stop all processes, so that the clients have nowhere to go.
 
-// lastSeconds is the end of drain_timeout, which a process without a successor may keep for open transactions.
-const lastSeconds = 2 * time.Second
+// lastDrain is the end of drain_timeout, which a process without a successor may keep for open transactions.
+const lastDrain = 2 * time.Second
 
 // restartAll starts the members again when the last one has exited, as "docker compose down" and "up" do. Those without a holder of
 // an advisory lock may exit after the grace.
@@ -27,7 +27,7 @@ func (l *lab) restartLone(ctx context.Context) {
 	l.finishStage(ctx)
 
 	l.beginStage("lone restarts", sparesAll)
-	l.replaceAll(ctx, lone, l.drainTimeout-lastSeconds)
+	l.replaceAll(ctx, lone, l.drainTimeout-lastDrain)
 	l.finishStage(ctx)
 
 	l.beginStage("lone", sparesAll)
@@ -43,7 +43,7 @@ func (l *lab) newLoneProcess(ctx context.Context, on machine) *member {
 
 // replaceAll stops all processes, and then starts the next ones. No request may fail within servesFor of the signal.
 func (l *lab) replaceAll(ctx context.Context, next []*member, servesFor time.Duration) {
-	locksLast := l.drainTimeout - lastSeconds
+	locksLast := l.drainTimeout - lastDrain
 	if !l.members[0].isLone() {
 		locksLast += grace
 	}
