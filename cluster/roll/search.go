@@ -46,14 +46,14 @@ type Sought struct {
 
 // Search follows the marks of the runs that are out of contact. The zero value seeks nobody. It is not safe for concurrent use.
 type Search struct {
-	trails map[evidence.Boot]*trail
+	trails []*trail
 	// lookedAt is the last look at each shard's primary.
 	lookedAt   map[string]time.Time
 	isMajority bool
 }
 
 type trail struct {
-	heard time.Time
+	Sought
 	// absentSince is the last moment at which the mark was on a server, or may have been.
 	absentSince time.Time
 	// seenAt is when it was last on a server, or zero.
@@ -62,14 +62,14 @@ type trail struct {
 
 // Seek replaces the list of runs. isMajority says that this member is in contact with more than half of the roll.
 func (s *Search) Seek(now time.Time, runs []Sought, isMajority bool) {
-	trails := map[evidence.Boot]*trail{}
+	var trails []*trail
 	for _, run := range runs {
-		t := s.trails[run.Boot]
+		t := s.trailOf(run.Boot)
 		if t == nil {
 			t = &trail{absentSince: now}
 		}
-		t.heard = run.Heard
-		trails[run.Boot] = t
+		t.Sought = run
+		trails = append(trails, t)
 	}
 	s.trails, s.isMajority = trails, isMajority
 	if s.lookedAt == nil {
@@ -78,11 +78,20 @@ func (s *Search) Seek(now time.Time, runs []Sought, isMajority bool) {
 	maps.DeleteFunc(s.lookedAt, func(_ string, at time.Time) bool { return now.Sub(at) > maxLookGap })
 }
 
+func (s *Search) trailOf(boot evidence.Boot) *trail {
+	for _, t := range s.trails {
+		if t.Boot == boot {
+			return t
+		}
+	}
+	return nil
+}
+
 // Note takes a look in. Seek must have been called before.
 func (s *Search) Note(look Look) {
 	followsGap := look.At.Sub(s.lookedAt[look.Shard]) > maxLookGap
-	for boot, t := range s.trails {
-		isSeen := slices.Contains(look.Marks, MarkOf(boot))
+	for _, t := range s.trails {
+		isSeen := slices.Contains(look.Marks, MarkOf(t.Boot))
 		if isSeen {
 			t.seenAt = look.At
 		}
@@ -101,13 +110,13 @@ func (s *Search) mayWriteElsewhere(t *trail, look Look) bool {
 	if !s.isMajority {
 		return look.HasSilentHost // The others may have promoted a standby.
 	}
-	knowsOfElection := t.heard.After(look.Elected.Add(newsTime))
+	knowsOfElection := t.Heard.After(look.Elected.Add(newsTime))
 	return look.HasSilentPrimary && !knowsOfElection
 }
 
 // SeenAt is when the mark of a run was last on a server. It is zero if that has not happened since the run is out of contact.
 func (s *Search) SeenAt(boot evidence.Boot) time.Time {
-	if t := s.trails[boot]; t != nil {
+	if t := s.trailOf(boot); t != nil {
 		return t.seenAt
 	}
 	return time.Time{}
@@ -115,7 +124,7 @@ func (s *Search) SeenAt(boot evidence.Boot) time.Time {
 
 // HasEnded reports whether the primaries of all these shards have been without the mark of a run for long enough.
 func (s *Search) HasEnded(run Entry, shards []string) bool {
-	t := s.trails[run.Boot]
+	t := s.trailOf(run.Boot)
 	if t == nil || len(shards) == 0 {
 		return false
 	}

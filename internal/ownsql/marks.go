@@ -11,7 +11,7 @@ const markClass = 0x66656e63
 // MarkKeepalives make a server end the session about 22 s after the member's machine has vanished. Keepalives are not sent while an
 // answer is unacknowledged, so that case needs tcp_user_timeout.
 var MarkKeepalives = []Setting{
-	{"tcp_keepalives_idle", "10"}, {"tcp_keepalives_interval", "4"}, {"tcp_keepalives_count", "3"}, {"tcp_user_timeout", "20000"},
+	{"tcp_keepalives_idle", "10"}, {"tcp_keepalives_interval", "4"}, {"tcp_keepalives_count", "3"}, {"tcp_user_timeout", "20s"},
 }
 
 // TakeMark returns true if the session has the mark from now on. pid is as for SessionSettings: behind a pooler it takes nothing.
