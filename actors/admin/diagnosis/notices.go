@@ -126,9 +126,10 @@ func withoutPlannedEnds(s *survey.Survey) senterrors.Recent {
 // startTakes is the time in which a new member normally finds the others and its primaries.
 const startTakes = 3 * time.Second
 
-// excuseStart replaces the findings about what a new member has merely not found yet. Anything that has failed stays.
+// excuseStart replaces the findings about what a new process has merely not found yet. Anything that has failed stays.
 func (all *findings) excuseStart(s *survey.Survey) {
-	if s.Fleet == nil || !isStarting(s.Fleet, s.At) {
+	isNewMember := s.Fleet != nil && isStarting(s.Fleet, s.At)
+	if !isNewMember && !isStartingAlone(s) {
 		return
 	}
 	before := len(*all)
@@ -138,13 +139,21 @@ func (all *findings) excuseStart(s *survey.Survey) {
 		return isAboutMissing(f) || mayNeedAnswers && slices.ContainsFunc(s.Shards, isUntried)
 	})
 	if len(*all) < before {
-		all.addNotice("This process is starting").fact("It is looking for the other members and for its primaries.")
+		all.addNotice("This process is starting").fact("It is looking for its primaries, and for any other members.")
 	}
 }
 
 func isStarting(d *cluster.Description, now time.Time) bool {
 	isOpening := !d.Ready && ownName(d) == ""
 	return isOpening || slices.ContainsFunc(d.Members, func(m cluster.MemberRow) bool { return m.Self && now.Sub(m.Since) < startTakes })
+}
+
+// isStartingAlone goes by the shards, because a process without a fleet has no row with the time of its start.
+func isStartingAlone(s *survey.Survey) bool {
+	isNew := func(sh survey.Shard) bool {
+		return sh.Row != nil && sh.Row.Counts.Elections == 0 && s.At.Sub(sh.Row.View.Since) < startTakes
+	}
+	return s.Fleet == nil && slices.ContainsFunc(s.Shards, isNew)
 }
 
 func awaitsFirstAnswers(r *shard.Row) bool {

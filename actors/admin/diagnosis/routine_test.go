@@ -49,6 +49,16 @@ func TestMemberThatDoesNotListItselfYetIsStarting(t *testing.T) {
 	has(t, headlinesOf(s), "is starting", "!no primary")
 }
 
+func TestStartOfALoneProcessIsOnlyANotice(t *testing.T) {
+	t.Parallel()
+	s := &survey.Survey{At: time.Now(), Shards: make([]survey.Shard, 1)}
+	s.Shards[0].Name = "main"
+	s.Shards[0].Row = &shard.Row{Name: "main", View: shard.View{Since: s.At}}
+	has(t, headlinesOf(s), "is starting", "!no primary")
+	s.Shards[0].Row.Counts.Elections = 1
+	has(t, headlinesOf(s), "no primary", "!is starting")
+}
+
 // Without pg_monitor, a standby shows its old timeline for minutes after a failover. Only its next answers show that it follows.
 func TestStartingMemberCallsNoStandbyLeftBehind(t *testing.T) {
 	t.Parallel()
