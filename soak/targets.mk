@@ -41,7 +41,7 @@ soak-fleet: ## a fleet of three: split brains, cancels, loss, one-way networks, 
 	$(BUILD_ENV) $(GO) run ./soak/cmd fleet $(SOAKFLAGS)
 
 .PHONY: soak-routine
-soak-routine: ## six real pools on a fleet, through scaling, restarts, upgrades, reloads, rotations, migrations, switchovers and failovers; about eight minutes
+soak-routine: ## six real pools on a fleet, through scaling, restarts, upgrades, reloads, rotations, migrations, switchovers and failovers; about nine minutes
 	$(call servers)
 	@scripts/install.sh git java node python3-venv
 	@$(BUILD_ENV) $(GO) run ./soak/cmd routine $(SOAKFLAGS)

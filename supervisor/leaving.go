@@ -22,8 +22,9 @@ const (
 	progressPeriod = 10 * time.Second
 	// wayPeriod is how often the process checks whether its clients have somewhere to go.
 	wayPeriod = 250 * time.Millisecond
-	// maxLastDrain is the longest drain of a process whose clients have nowhere to go. Nobody takes their logins meanwhile.
-	maxLastDrain = 2 * time.Second
+	// maxLastDrain is the longest drain of a process whose clients have nowhere to go. Nobody takes their logins meanwhile,
+	// and the start of the next process adds to that outage.
+	maxLastDrain = time.Second
 )
 
 var shutdownNames = map[admin.Shutdown]string{admin.Immediate: "immediate", admin.WaitForServers: "drain", admin.WaitForClients: "wait_for_clients"}

@@ -26,7 +26,7 @@ type departure struct {
 	ended map[Application]int
 }
 
-// longTransaction is the age from which a transaction is not expected to end in the last seconds of a process.
+// longTransaction is the age from which a transaction is not expected to end in the last second of a process.
 const longTransaction = time.Second
 
 // interceptsPing takes the client's bytes p during a linger. It reports false if they are to be served as usual.

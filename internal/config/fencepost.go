@@ -270,7 +270,7 @@ type Fencepost struct {
 	// within one DNS name, and TCP health checks fail. Cancel requests that are sent to the closed port are lost.
 	DrainClosePort bool `key:"drain_close_port" default:"false" reload:"yes"`
 	// How long a graceful shutdown waits for open transactions, advisory locks and held cursors, after drain_linger. If no other
-	// process is ready, Fencepost serves all clients meanwhile, new ones too, except in the last two seconds. With "0s" it refuses
+	// process is ready, Fencepost serves all clients meanwhile, new ones too, except in the last second. With "0s" it refuses
 	// new clients, waits for transactions until they end or a second signal comes, and does not wait for locks or cursors.
 	DrainTimeout time.Duration `key:"drain_timeout" default:"0s" min:"0s" max:"8760h" reload:"yes"`
 

@@ -12,7 +12,7 @@ import (
 // This file has the steps that stop all processes, so that the clients have nowhere to go.
 
 // lastDrain is the end of drain_timeout, which a process without a successor may keep for open transactions.
-const lastDrain = 2 * time.Second
+const lastDrain = time.Second
 
 // restartAll starts the members again when the last one has exited, as "docker compose down" and "up" do. Those without a holder of
 // an advisory lock may exit after the grace.
