@@ -25,7 +25,9 @@ func (l *Lab) CatalogOnServerIs(server, state string) bool {
 func (l *Lab) KnowsCatalog(c *Raw) {
 	l.T.Helper()
 	Await(l.T, "the catalog is known", func() bool {
+		// A statement that runs without the catalog is followed by a query of Fencepost's own, which the test must not meet.
+		wasKnown := l.CatalogIs("known")
 		c.Does(l.T, "SELECT 1")
-		return l.CatalogIs("known")
+		return wasKnown && l.CatalogIs("known")
 	})
 }
