@@ -58,7 +58,8 @@ printf '== %10d s  waiting for the background\n' $((SECONDS - began)) >>"$STEP_T
 sed '/^ *[0-9]* s  \.\.\. /d' "$results"/*.log # The lines that only show progress are of no use afterwards.
 
 # This run judges times, so nothing runs beside it. Eight members saturate two slow cores.
-scripts/steps.sh "soak-routine SOAKFLAGS='-grow-to 6'" || status=1
+soak_status=0
+scripts/steps.sh "soak-routine SOAKFLAGS='-grow-to 6'" 2>&1 | tee "$results/soak.txt" || soak_status=1
 
 echo '== the slowest packages and tests'
 cat "$results"/*.json | out/test/tally -slowest 30
@@ -73,5 +74,10 @@ echo '== in the background'
 cat "$results"/{builds,tests}.times
 echo '== one after another'
 cat "$STEP_TIMES"
+if [ $soak_status -ne 0 ]; then # A service that keeps only the end of a log must still show why.
+	echo '== the end of soak-routine'
+	tail -n 12 "$results/soak.txt"
+	status=1
+fi
 [ $status -eq 0 ]
 echo '== all passed'
