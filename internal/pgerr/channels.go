@@ -1,6 +1,9 @@
 package pgerr
 
-import "fmt"
+import (
+	"fmt"
+	"strings"
+)
 
 // NotificationsMissed ends a session that listens to channels: the server connection that listened for it is gone, and what was
 // sent since cannot be had any more. why is how it went.
@@ -15,6 +18,13 @@ func NoRoomToListen(limit string) *Error {
 	return &Error{Severity: SeverityFatal, Code: TooManyConnections, Message: "no server connection is left for LISTEN",
 		Detail: "Each pool whose clients listen needs a server connection of its own. The last ones under " + limit + " are kept for queries.",
 		Hint:   "Raise " + limit + ", or listen in fewer databases or as fewer users."}
+}
+
+// ListenFailedAfterCommit ends a session whose LISTEN was refused with e when its transaction had committed. The code of e would tell
+// the application to repeat that transaction.
+func ListenFailedAfterCommit(e *Error) *Error {
+	return &Error{Severity: SeverityFatal, Code: ObjectNotInPrerequisite, Message: "LISTEN failed after its transaction had committed: " + e.Message,
+		Detail: e.Detail, Hint: strings.TrimSpace("Do not repeat the transaction. Reconnect, and run LISTEN on its own. " + e.Hint)}
 }
 
 // NotificationsUnread ends a session that listens to channels and does not take what is sent to them.

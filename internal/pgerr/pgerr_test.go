@@ -108,6 +108,8 @@ func table() []row {
 		{"ResultTypeChanged", ResultTypeChanged(), e, "0A000", "cached plan must not change result type", true},
 		{"NotificationsMissed", NotificationsMissed(errors.New("x")), f, "57P01", "terminating connection: notifications may have been missed", false},
 		{"NoRoomToListen", NoRoomToListen("x"), f, "53300", "no server connection is left for LISTEN", false},
+		{"ListenFailedAfterCommit", ListenFailedAfterCommit(NoRoomToListen("x")), f, "55000",
+			"LISTEN failed after its transaction had committed: no server connection is left for LISTEN", false},
 		{"NotificationsUnread", NotificationsUnread(10), f, "54000", "terminating connection: too many notifications wait for the client", false},
 		{"NotificationUntranslatable", NotificationUntranslatable(errors.New("x")), f, "22P05", "terminating connection: a notification or its channel cannot be converted", false},
 		{"NumbersNotKept", NumbersNotKept(), e, "55000", "currval and lastval are not defined on this shared server connection", false},

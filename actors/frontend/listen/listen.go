@@ -282,8 +282,7 @@ func (l *Channels) Heard(m any) *pgerr.Error {
 		l.confirmed = l.confirmed || m.ID == l.id
 	case *channels.Refused:
 		if m.ID == l.id {
-			l.withheld = l.withheld && !l.mayFail
-			return m.Err
+			return l.refusal(m.Err)
 		}
 	case *channels.Notified:
 		l.notified(m.Notifications)
@@ -295,6 +294,15 @@ func (l *Channels) Heard(m any) *pgerr.Error {
 		}
 	}
 	return nil
+}
+
+// refusal is the error for a handover that Channels has refused with e.
+func (l *Channels) refusal(e *pgerr.Error) *pgerr.Error {
+	if !l.withheld || !l.mayFail {
+		return pgerr.ListenFailedAfterCommit(e)
+	}
+	l.withheld = false
+	return e
 }
 
 // NotifiedHere takes a notification that has come on the client's server connection.

@@ -155,8 +155,8 @@ func TestRefusedListenFails(t *testing.T) {
 	}{
 		{Script(Query("LISTEN jobs")), "C[LISTEN] E[53300] EOF"},
 		{listen, "1 2 C[LISTEN] E[53300] EOF"},
-		{Script(Query("NOTIFY done; LISTEN jobs")), "C[NOTIFY] C[LISTEN] Z[I] E[53300] EOF"},
-		{append(notify, listen...), "1 2 C[NOTIFY] 1 2 C[LISTEN] Z[I] E[53300] EOF"},
+		{Script(Query("NOTIFY done; LISTEN jobs")), "C[NOTIFY] C[LISTEN] Z[I] E[55000] EOF"},
+		{append(notify, listen...), "1 2 C[NOTIFY] 1 2 C[LISTEN] Z[I] E[55000] EOF"},
 	} {
 		c := MustLogin(t, tenant(l, 0))
 		Must(t, c.Send(test.request...))
