@@ -106,7 +106,8 @@ func (f *Frontend) mayHaveCommitted() bool {
 		return false
 	}
 	facts, _ := f.factsOfLoss()
-	facts.Unsent = false // this connection lives on, so bytes that have not left for the server yet will still be sent
+	facts.Unsent = false   // this connection lives on, so bytes that have not left for the server yet will still be sent
+	facts.Cancelled = true // the end of the session may cancel them
 	return replay.Decide(facts).Outcome == replay.Unknown
 }
 

@@ -214,9 +214,12 @@ func (f *Frontend) factsOfLoss() (replay.Loss, replay.Request) {
 		journal.Begin(&f.Route.Failover, l.InTransaction(), session.Changes != nil) // its last request is over, and does not count
 		unanswered.Kind = replay.Idle
 	} else if sent, kept := journal.Request(); kept && !journal.AnswerHasBegun() {
-		unanswered = f.replayClient().Classify(slices.Concat(sent, f.Conn.Stashed()), len(sent))
+		unanswered = f.replayClient().Classify(slices.Concat(sent, f.Conn.Stashed()), len(sent), l.InTransaction())
 	}
 	_, kept := journal.Request()
+	if !kept && !journal.AnswerHasBegun() && l.Commits.ReliesOnBegin() {
+		unanswered = replay.Request{Kind: replay.Opens, ReliesOnBegin: true}
+	}
 	if l.NothingRanBeforeLongParse() { // the request has had no effect, but it cannot be sent again
 		unanswered = replay.Request{Kind: replay.Prepare}
 		kept = false
@@ -238,5 +241,7 @@ func (f *Frontend) factsOfLoss() (replay.Loss, replay.Request) {
 		Again:       f.loss != nil,
 		Unsent:      l.Backend.Withheld() && f.loss == nil,
 		NothingRan:  !l.MayHaveRun,
+
+		ReliesOnBegin: unanswered.ReliesOnBegin,
 	}, unanswered
 }

@@ -60,7 +60,7 @@ func (f *Frontend) answerInLostTransaction(m request.Message, p []byte) []byte {
 		return p
 	}
 	if lost.repetition != nil {
-		if f.replayClient().Classify(p, len(p)).Kind != replay.Rollback {
+		if f.replayClient().Classify(p, len(p), true).Kind != replay.Rollback {
 			f.repeatTransaction()
 			return p
 		}

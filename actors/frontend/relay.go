@@ -51,7 +51,7 @@ func (f *Frontend) relay(p []byte) (unsent []byte) {
 		}
 	}
 	if !l.InTransaction() { // outside a transaction block, every request ends in a commit
-		l.Commits.AssumeCommit()
+		l.Commits.NoteOutside(p)
 	}
 
 	pass := &f.sessions.pass

@@ -17,6 +17,8 @@ type Loss struct {
 	Disabled    bool // failover_enabled is off
 	Cancelled   bool
 	Again       bool // the request was a replay already
+	// ReliesOnBegin is that of the Request.
+	ReliesOnBegin bool
 	// Unsent: no byte of the request has left for the server.
 	Unsent bool
 	// NothingRan says that the server has got no whole message of the request that can run code.
@@ -90,6 +92,9 @@ type Decision struct {
 
 // Decide depends on the client's side alone: every kind of death has the same result.
 func Decide(l Loss) Decision {
+	if l.ReliesOnBegin && l.Cancelled { // The cancel may have hit the BEGIN.
+		l.Kind = Opaque
+	}
 	o := l.outcome()
 	switch {
 	case o == NoWork && !l.Stateful && !l.Forwarded && !l.Ending:

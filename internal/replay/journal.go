@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"fencepost/internal/conversation"
+	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
@@ -117,12 +118,43 @@ func (j *Journal) HasRoomFor(n int) bool {
 	return j.hasRequest && len(j.sent)-j.requestStart+n <= j.limit
 }
 
-// Answered notes answers that go to the client.
-func (j *Journal) Answered(answers conversation.Answers) {
-	j.answerHasBegun = j.answerHasBegun || len(answers) > 0
+// Answered notes answers that go to the client. It reports whether they have ended a BEGIN or SAVEPOINT in front of other requests.
+// Drivers send these without waiting for their answers. The present request is then what follows them, as if the driver had waited.
+func (j *Journal) Answered(answers conversation.Answers) (hasMovedOn bool) {
 	if j.hasHistory {
 		j.answers.add(answers)
 	}
+	for !j.answerHasBegun && confirmsPreamble(answers) && j.skipQuery() {
+		answers = answers[2:]
+		hasMovedOn = true
+	}
+	j.answerHasBegun = j.answerHasBegun || len(answers) > 0
+	return hasMovedOn
+}
+
+// confirmsPreamble reports whether the answers begin with all that a server says to a BEGIN or SAVEPOINT.
+func confirmsPreamble(answers conversation.Answers) bool {
+	if len(answers) < 2 || !answers[0].Is(wire.MsgCommandComplete) || !answers[1].Is(wire.MsgReadyForQuery) {
+		return false
+	}
+	switch string(answers[0].Body()) {
+	case "BEGIN\x00", "START TRANSACTION\x00", "SAVEPOINT\x00":
+		return true
+	}
+	return false
+}
+
+// skipQuery makes the present request begin after its first message. It reports false unless that is a Query and more follows it.
+func (j *Journal) skipQuery() bool {
+	if !j.hasRequest { // Only a Query gets such an answer, and nothing is kept that could be skipped.
+		return true
+	}
+	m, hasHeader := request.First(j.sent[j.requestStart:])
+	isLeadingQuery := hasHeader && m.Type == wire.MsgQuery && j.requestStart+m.Len() < len(j.sent)
+	if isLeadingQuery {
+		j.requestStart += m.Len()
+	}
+	return isLeadingQuery
 }
 
 // AnswerHasBegun reports whether a byte of the present answer has left for the client.

@@ -42,7 +42,8 @@ func row(t *testing.T, line string) string {
 	if len(p) == 0 {
 		l.Kind = Idle
 	} else if !l.Forwarded && !l.TooLong {
-		l.Kind = Client{Reader: request.NewReader(maphash.MakeSeed())}.Classify(p, len(p)).Kind
+		r := Client{Reader: request.NewReader(maphash.MakeSeed())}.Classify(p, len(p), l.Status != wire.TxIdle)
+		l.Kind, l.ReliesOnBegin = r.Kind, r.ReliesOnBegin
 	}
 	d := Decide(l)
 	told := [...]string{End: "FATAL #", FailBlock: "lost transaction, #", FailStatement: "ERROR #", Prove: "replayed if proved, else ERROR #",

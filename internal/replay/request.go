@@ -13,7 +13,7 @@ type Kind uint8
 
 // The kinds.
 const (
-	Opaque   Kind = iota // a pipeline, an unknown text, or transaction control among other statements
+	Opaque   Kind = iota // most pipelines, an unknown text, or transaction control among other statements
 	Idle                 // there is no request
 	Prepare              // Parse, Describe, Close, Sync: nothing that runs was sent
 	Show                 // SHOW, or an empty query
@@ -51,6 +51,8 @@ type Request struct {
 	Len int
 	// Text is that of its last statement, as a Parse would have it: the SQL, a zero byte and the parameter types.
 	Text []byte
+	// ReliesOnBegin says that it is a pipeline whose later requests would commit by themselves if its BEGIN failed.
+	ReliesOnBegin bool
 	// Builtins is there if the request's whole transaction has used only built-in functions that cannot write.
 	Builtins *Builtins
 }
@@ -62,18 +64,53 @@ type Client struct {
 }
 
 // Classify reads the request that p begins with, of which the server was sent the first sentLen bytes.
-func (c Client) Classify(p []byte, sentLen int) Request {
+func (c Client) Classify(p []byte, sentLen int, inTransaction bool) Request {
 	if request.OnlyPrepares(p[:sentLen]) {
 		return Request{Kind: Prepare}
 	}
 	classified := c.summary(c.Reader.Read(p, c.Prepared, nil))
+	isPipeline := classified.Len > 0 && classified.Len < sentLen
 	switch {
-	case classified.Len > 0 && classified.Len < sentLen: // the server goes on with a second request even if the first one fails
+	case isPipeline && !c.staysInTransaction(p, sentLen):
+		classified.Kind = Opaque
+	case isPipeline && inTransaction:
+		classified.Kind = Write
+	case isPipeline && c.isBareBegin(p[:classified.Len]): // pgjdbc sends the first statement of each transaction like that.
+		classified.Kind = Opens
+		classified.ReliesOnBegin = true
+	case isPipeline: // the server goes on with a second request even if the first one fails
 		classified.Kind = Opaque
 	case classified.Len == 0 && classified.Kind == Select: // the rest of the batch may write
 		classified.Kind = Write
 	}
 	return classified
+}
+
+// staysInTransaction reports whether none of the requests that were sent can end a transaction.
+func (c Client) staysInTransaction(p []byte, sentLen int) bool {
+	for position := 0; position < sentLen; {
+		r := c.Reader.Read(p[position:], c.Prepared, nil)
+		// A later request may run a statement that this one only prepares.
+		if r.Kind() == sqltext.Opaque || r.RunsOrPrepares(mayEndTransaction) {
+			return false
+		}
+		if !r.IsComplete() {
+			break
+		}
+		position += r.Len
+	}
+	return true
+}
+
+func mayEndTransaction(s request.Statement) bool {
+	kind := kinds[s.Facts.Kind]
+	return kind == Opaque || kind == Commit || kind == Rollback
+}
+
+// isBareBegin reports whether a request is a BEGIN that no primary refuses.
+func (c Client) isBareBegin(p []byte) bool {
+	bare, isBare := c.Reader.ReadBare(p, c.Prepared)
+	return isBare && bare.Kind == sqltext.Begin
 }
 
 func (c Client) summary(r *request.Request) Request {

@@ -13,6 +13,8 @@ import (
 // is so again.
 type CommitWatch struct {
 	mayCommit bool
+	// awaitsBegin is set while the server has not confirmed the BEGIN that the messages follow.
+	awaitsBegin bool
 	// rolledBack is set once a ROLLBACK was sent. A later statement runs outside the transaction, and commits by itself.
 	rolledBack bool
 	// unnamedIsKnown is set while the unnamed statement is one whose text was seen.
@@ -25,10 +27,34 @@ type CommitWatch struct {
 }
 
 // MayCommit reports whether a message that was sent may commit.
-func (w *CommitWatch) MayCommit() bool { return w.mayCommit }
+func (w *CommitWatch) MayCommit() bool { return w.mayCommit || w.awaitsBegin }
 
-// AssumeCommit makes MayCommit true. It is for messages outside a transaction, where every statement commits.
-func (w *CommitWatch) AssumeCommit() { w.mayCommit = true }
+// IsFollowing reports whether further messages can still change what MayCommit says in the end.
+func (w *CommitWatch) IsFollowing() bool { return !w.mayCommit }
+
+// ReliesOnBegin reports whether nothing that was sent can commit, unless the unconfirmed BEGIN in front of it fails.
+func (w *CommitWatch) ReliesOnBegin() bool { return w.awaitsBegin && !w.mayCommit }
+
+// NoteOutside is called before p is sent outside a transaction. Every statement there commits, unless it follows a BEGIN.
+func (w *CommitWatch) NoteOutside(p []byte) {
+	if w.MayCommit() {
+		return
+	}
+	w.awaitsBegin = startsWithBegin(p)
+	w.mayCommit = !w.awaitsBegin
+}
+
+func startsWithBegin(p []byte) bool {
+	m, hasHeader := First(p)
+	if !hasHeader || m.Type != wire.MsgQuery || !m.IsWhole() {
+		return false
+	}
+	kind, _, _ := sqltext.Bare(m.Body)
+	return kind == sqltext.Begin
+}
+
+// NoteBegun says that the server has confirmed that BEGIN.
+func (w *CommitWatch) NoteBegun() { w.awaitsBegin = false }
 
 // Sent notes a message that is being sent. effect is that of its text if it is a Query or a Parse.
 func (w *CommitWatch) Sent(m Message, effect sqltext.Effect) {

@@ -55,7 +55,9 @@ var ReadyIdle = wire.AppendReadyForQuery(nil, wire.TxIdle)
 
 // PassAnswers notes the server's answers to the client's requests, and returns those that the client gets.
 func (l *Lease) PassAnswers(answers conversation.Answers, seen *backend.Seen) conversation.Answers {
-	l.Journal.Answered(answers)
+	if l.Journal.Answered(answers) {
+		l.Commits.NoteBegun()
+	}
 	// Other sessions must learn of a change before this client can hear of its commit and tell them.
 	if l.answerMayConcernDDL(seen) {
 		l.noteDDLAnswers(seen)

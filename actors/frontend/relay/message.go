@@ -174,7 +174,7 @@ func (r *Pass) note() *pgerr.Error {
 	for _, feature := range r.Features {
 		feature.Sends(r, *m)
 	}
-	if !r.Commits.MayCommit() && r.longParse == nil { // a long Parse is noted at its end, when its text is known
+	if r.Commits.IsFollowing() && r.longParse == nil { // a long Parse is noted at its end, when its text is known
 		r.Commits.Sent(*m, r.Text.Facts.Block)
 	}
 	if !r.IsTracked && !r.Server.Sent(m.Type) {

@@ -17,7 +17,7 @@ import (
 
 // JDBC returns the archive of PostgreSQL's driver for Java. It needs Maven.
 func JDBC() (string, error) {
-	return archive("org.postgresql", "postgresql", "42.7.8", "2a32a9dcbc42d67a50ad3a0de5efd102c8d2be46720045f2cbd6689f160ab7c7")
+	return archive("org.postgresql", "postgresql", "42.7.13", "6e0e4cc2d8cae902084f8a2b18728b073a6fd9d1f87c9d8bff8f298c18185b93")
 }
 
 // HikariCP returns a class path with that pool and the driver. It needs Maven.

@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -44,4 +45,48 @@ func TestResolveRunsAPipelineBeforeTerminate(t *testing.T) {
 	l.Eventually(2, isHeld)
 	release()
 	Await(t, "all writes have committed", func() bool { return l.Value("SELECT count(*)::text FROM marks") == "100" })
+}
+
+// pgjdbc sends a transaction's first statement without waiting for the answer to BEGIN, and with autosave each after a SAVEPOINT.
+func TestLossAfterAPipelinedBegin(t *testing.T) {
+	t.Parallel()
+	const (
+		begun     = "C[BEGIN] Z[T] "
+		beginLen  = len("CxxxxBEGIN\x00ZxxxxT")
+		savedLen  = len("CxxxxSAVEPOINT\x00ZxxxxT")
+		parsedLen = len("1xxxx")
+	)
+	l, snare := SnaredLab(t, "18")
+	begin, savepoint := Query("BEGIN"), Query("SAVEPOINT s")
+	write := Script(Run("INSERT INTO w SELECT 1 WHERE 'here' > ''"), Sync)
+	long := Script(Run("SELECT 'here'"+strings.Repeat(" ", 17<<10)), Sync)
+	for _, test := range []struct {
+		name, database string
+		sent           []pgproto3.FrontendMessage
+		answeredBytes  int
+		want           string
+	}{
+		{"nothing is answered", "transaction", Script(begin, write), 0, "E[57P01] Z[E] E[25P02] Z[E]"},
+		{"BEGIN is answered", "transaction", Script(begin, write), beginLen, begun + "E[57P01] Z[E]"},
+		{"SAVEPOINT too", "transaction", Script(begin, savepoint, write), beginLen + savedLen, begun + "C[SAVEPOINT] Z[T] E[57P01] Z[E]"},
+		{"a part of the statement too", "transaction", Script(begin, write), beginLen + parsedLen, begun + "1 E[57P01] EOF"},
+		{"session mode", "session", Script(begin, write), 0, "E[57P01] EOF"},
+		{"too long to keep", "transaction", Script(begin, long), 0, "E[57P01] EOF"},
+		{"a read is repeated", "repeats", Script(begin, Run("SELECT 'here'"), Sync), beginLen, begun + "1 2 D[here] C[SELECT 1] Z[T]"},
+		{"COMMIT follows", "transaction", Script(begin, write, Query("COMMIT")), 0, "E[08007] EOF"},
+		{"COMMIT follows an answered BEGIN", "transaction", Script(begin, write, Query("COMMIT")), beginLen, begun + "E[08007] EOF"},
+		{"a write follows ROLLBACK", "transaction", Script(begin, Query("ROLLBACK"), write), beginLen, begun + "E[08007] EOF"},
+		{"BEGIN fails", "transaction", Script(Query("BEGIN TYPO"), write), 0, "E[08007] EOF"},
+	} {
+		c := MustLogin(t, l.Mode(test.database))
+		c.Does(t, "SELECT 1")
+		snare.Spare.Store(int64(test.answeredBytes))
+		snare.Set("'here'")
+		Must(t, c.Send(test.sent...))
+		Should(t, c.Expect(test.want), test.name)
+		if !strings.HasSuffix(test.want, "EOF") {
+			Should(t, c.Hold(Conversation{Says("ROLLBACK", "C[ROLLBACK] Z[I]"), Says("SELECT 1", "T D[1] C[SELECT 1] Z[I]")}), test.name)
+		}
+		c.Terminate()
+	}
 }
