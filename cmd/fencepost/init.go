@@ -188,7 +188,7 @@ func (a *answers) resolveCommitsLines() string {
 	if a.resolveCommits {
 		prefix = ""
 	}
-	return purpose + prefix + keys("resolve_commits", true) + prefix + keys("failover_max_reconnect", "60s")
+	return purpose + prefix + keys("resolve_commits", true)
 }
 
 func (a *answers) reportWritten(d draft, out io.Writer) {

@@ -1,6 +1,9 @@
 package config
 
-import "slices"
+import (
+	"maps"
+	"slices"
+)
 
 // Advice recommends other values for settings whose defaults stay as they were released, in the order of the file's lines. It is for
 // the command check. Unlike Warnings it is not logged, because the file has nothing wrong in it.
@@ -27,6 +30,10 @@ func (r *reader) advise(c *Config) []Problem {
 			recommend(`is not set, so a standby serves reads however far it lags. Set it to a limit such as "30s", or to "0s" for no limit`,
 				"shards", name, "max_lag_time")
 		}
+	}
+	if c.Fencepost.FailoverEnabled && c.canChangeAnyPrimary() {
+		recommend(`is not set, so a request that a failover interrupts fails after 10 s. Patroni and RDS can take a minute. Set it to "120s"`,
+			"fencepost", "failover_max_reconnect")
 	}
 	if c.Fleet != nil && len(c.Fleet.Join) > 0 {
 		recommend("is not set, so limits on connections are calculated for one member. Set it to the number of members", "fleet", "fleet_size")
@@ -70,6 +77,10 @@ func (r *reader) adviseOnPromotion(c *Config) []Problem {
 		}
 	}
 	return advice
+}
+
+func (c *Config) canChangeAnyPrimary() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(c.Shards)), (*Shard).canChangePrimary)
 }
 
 // canChangePrimary reports whether the settings let more than one server become the shard's primary.

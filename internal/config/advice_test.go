@@ -5,6 +5,16 @@ import (
 	"testing"
 )
 
+const waitsLong = "[fencepost]\nfailover_max_reconnect = '2m'\n"
+
+func TestAdviceOnMaxReconnect(t *testing.T) {
+	const shard = "[users.app]\npassword = 'p'\n[databases.app]\nshard = 'main'\n[shards.main]\non_promotion = 'hold'\nstate_file = ''\n"
+	checkAdvice(t, shard+"hosts = ['a', 'b']", "[fencepost.failover_max_reconnect]")
+	checkAdvice(t, shard+"hosts = ['a']", "[]")
+	checkAdvice(t, waitsLong+shard+"hosts = ['a', 'b']", "[]")
+	checkAdvice(t, "[fencepost]\nfailover_enabled = false\n"+shard+"hosts = ['a', 'b']", "[]")
+}
+
 func TestAdviceOnPromotion(t *testing.T) {
 	const (
 		shard    = "[users.app]\npassword = 'p'\n[databases.app]\nshard = 'main'\n[shards.main]\nstate_file = 'main.state'\n"
@@ -24,12 +34,12 @@ func TestAdviceOnPromotion(t *testing.T) {
 		{shard + `hosts = [{ addr = "a", role = "primary" }, "b", "c"]`, silent},
 		{shard + `hosts = [{ addr = "a", role = "any" }, { addr = "b", role = "any" }]`, silent},
 	} {
-		checkAdvice(t, c.text, c.want)
+		checkAdvice(t, waitsLong+c.text, c.want)
 	}
 }
 
 func TestAdviceOnStateFile(t *testing.T) {
-	const shard = "[users.app]\npassword = 'p'\n[databases.app]\nshard = 'main'\n[shards.main]\non_promotion = 'hold'\n"
+	const shard = waitsLong + "[users.app]\npassword = 'p'\n[databases.app]\nshard = 'main'\n[shards.main]\non_promotion = 'hold'\n"
 	checkAdvice(t, shard+"hosts = ['a', 'b']", "[shards.main.state_file]")
 	checkAdvice(t, shard+"hosts = ['a', 'b']\nstate_file = ''", "[]")
 	checkAdvice(t, shard+"hosts = ['a']", "[]")

@@ -8,6 +8,8 @@ const (
 	// RecommendedProcessSettings belong in [fencepost].
 	RecommendedProcessSettings = `# Keep quick transactions running when slow ones fill a pool.
 quick_pool_size = 2
+# Let an interrupted request wait for a new primary as long as any other. Patroni and RDS can take a minute.
+failover_max_reconnect = "120s"
 # Detect a dead idle connection in a minute.
 tcp_keepidle = "30s"
 tcp_keepintvl = "10s"

@@ -33,6 +33,7 @@ data:
     drain_grace = "10s"
     drain_linger = "150s"
     drain_timeout = "60s"
+    failover_max_reconnect = "120s"
     quick_pool_size = 2
     tcp_keepcnt = 3
     tcp_keepidle = "30s"
@@ -103,7 +104,7 @@ spec:
     metadata:
       labels: {"app.kubernetes.io/instance":"fencepost","app.kubernetes.io/name":"fencepost"}
       annotations:
-        checksum/settings: 8dac7c73feeddf75462cabe0ab7df0ef5f8cf28337957fab9daac29cec10e942
+        checksum/settings: 7426a0dd45f33183bf386380b76789e1ba1c4ae446f4c2f77a533b66adb13896
     spec:
       # SIGTERM starts the drain; drain_grace does the work of a preStop hook.
       terminationGracePeriodSeconds: 230
