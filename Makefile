@@ -60,7 +60,7 @@ test: test-program ## the product's quick tests, and end-to-end tests of the mai
 	@$(call in_turn,-short,$(QUICK_PACKAGES))
 
 .PHONY: test-all
-test-all: ## all that CI checks, make test included, on PostgreSQL 12 to 18 (as root, with micromamba); about an hour
+test-all: ## all that CI checks, make test included, on PostgreSQL 12 to 19 (as root, with micromamba); about an hour
 	@scripts/test-all.sh
 
 .PHONY: lint

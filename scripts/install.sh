@@ -26,6 +26,7 @@ have_debootstrap() { command -v debootstrap >/dev/null; }
 have_systemd-container() { command -v systemd-nspawn >/dev/null; }
 have_python3-venv() { python3 -c 'import ensurepip' 2>/dev/null; }
 have_valgrind() { command -v valgrind >/dev/null; }
+have_patchelf() { command -v patchelf >/dev/null; }
 have_make() { command -v make >/dev/null; }
 have_iproute2() { command -v ip >/dev/null; }
 have_iptables() { command -v iptables-restore >/dev/null; }

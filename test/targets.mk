@@ -38,10 +38,11 @@ only = $(KEEP_BINARIES) -p 1 -run '^$(call alternatives,$(1))$$' $(call packages
 
 # The system's PostgreSQL, and the versions that the argument, PG, FENCEPOST_PG or a flag -pg names.
 NAMED = $(PG) $(FENCEPOST_PG) $(patsubst -pg=%,%,$(filter -pg=%,$(subst -pg ,-pg=,$(subst --pg,-pg,$(strip $(SOAKFLAGS) $(BENCHFLAGS))))))
-servers = @scripts/install.sh ca-certificates postgresql $(if $(strip $(1) $(NAMED)),&& $(BUILD_ENV) $(GO) run ./test/kit/pgversions $(1) $(NAMED))
+servers = @scripts/install.sh ca-certificates postgresql $(if $(filter 19,$(1) $(NAMED)),patchelf) $(if $(strip $(1) $(NAMED)),&& $(BUILD_ENV) $(GO) run ./test/kit/pgversions $(1) $(NAMED))
 
 .PHONY: postgresql
-postgresql: pgversions ## PostgreSQL 12 to 18: the system's, and the others from conda-forge by micromamba (ALL_VERSIONS=1: none may be missing)
+postgresql: pgversions ## PostgreSQL 12 to 19: the system's, 19 from a newer Debian, and the others from conda-forge by micromamba (ALL_VERSIONS=1: none may be missing)
+	@scripts/install.sh patchelf || echo '== without it PostgreSQL 19 cannot be installed'
 	@out/test/pgversions $(if $(ALL_VERSIONS),-all)
 
 .PHONY: postgresql-system
@@ -65,7 +66,7 @@ test-tools: postgresql
 # downloaded here too, because a download at idle priority can time out.
 .PHONY: test-all-tools
 test-all-tools:
-	@scripts/install.sh ca-certificates postgresql git iproute2 iptables gcc pam pam-wrapper psycopg python3-venv openssl set-user java node php django
+	@scripts/install.sh ca-certificates postgresql patchelf git iproute2 iptables gcc pam pam-wrapper psycopg python3-venv openssl set-user java node php django
 	@$(MAKE) postgresql ALL_VERSIONS=1
 	@$(GO) mod download
 	@$(GO) -C test/parser mod download

@@ -30,7 +30,7 @@ is 1 if it was not caught. docs/dev/soak.md says what is counted and how.`,
 	f := c.Flags()
 	f.BoolVar(&o.Control, "control", o.Control, "put a Fencepost without cancel leases to the test; it has to be caught")
 	f.StringVar(&o.Binary, "binary", o.Binary, "program of Fencepost, or of the control; empty: built from this module")
-	f.StringVar(&o.PostgreSQL, "pg", o.PostgreSQL, "major version of PostgreSQL, 12 to 18")
+	f.StringVar(&o.PostgreSQL, "pg", o.PostgreSQL, "major version of PostgreSQL, 12 to 19")
 	f.IntSliceVar(&o.Pools, "pools", o.Pools, "sizes of the pool")
 	f.DurationSliceVar(&o.Delays, "delays", o.Delays, "delays between Fencepost and the server, each way")
 	f.BoolVar(&o.Late, "late", o.Late, "add a cell in which cancels fail half-way or come after cancel_ack_timeout")

@@ -52,7 +52,7 @@ anything was seen that may not be; docs/dev/soak.md says what that is.`,
 	f.IntVar(&o.Clients, "clients", o.Clients, "clients that work at the same time")
 	f.Uint64Var(&o.Seed, "seed", o.Seed, "seed of every choice; the order in which things happen does not repeat")
 	f.DurationVar(&o.Think, "think", o.Think, "mean pause of a client between two things it does")
-	f.StringVar(&o.PostgreSQL, "pg", o.PostgreSQL, "major version of PostgreSQL, 12 to 18; empty: 15")
+	f.StringVar(&o.PostgreSQL, "pg", o.PostgreSQL, "major version of PostgreSQL, 12 to 19; empty: 15")
 	f.StringVar(&o.Binary, "binary", o.Binary, "program of Fencepost; empty: built from this module")
 	f.BoolVar(&o.Race, "race", o.Race, "build Fencepost with the race detector (needs gcc)")
 	f.IntVar(&o.Loops, "loops", o.Loops, "event loops of Fencepost")

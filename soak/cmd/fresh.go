@@ -32,7 +32,7 @@ or if a figure misses its aim. docs/dev/soak.md says what is counted and how.`,
 	}
 	f := c.Flags()
 	f.StringVar(&o.Binary, "binary", o.Binary, "program of Fencepost; empty: built from this module")
-	f.StringVar(&o.PostgreSQL, "pg", o.PostgreSQL, "major version of PostgreSQL, 12 to 18; empty: 15")
+	f.StringVar(&o.PostgreSQL, "pg", o.PostgreSQL, "major version of PostgreSQL, 12 to 19; empty: 15")
 	f.IntVar(&o.Clients, "clients", o.Clients, "clients, each with a connection for writes and one for reads")
 	f.IntVar(&o.Reads, "reads", o.Reads, "reads in the asynchronous scenes together, and as many in the synchronous ones, at least; 0: no scenes")
 	f.StringSliceVar(&o.Scenes, "scenes", o.Scenes, "some of "+strings.Join(fresh.Scenes(), ", "))

@@ -92,7 +92,7 @@ func (o *Options) check() error {
 		bad.Unless(slices.Contains(arm.Names, a), "no arm is called %q: there are %s", a, strings.Join(arm.Names, ", "))
 		bad.Unless(!o.TLS || arm.IsFencepost(a), "arm %s is not set up for TLS", a)
 	}
-	bad.Unless(o.PostgreSQL == "" || slices.Contains(pgcluster.Versions(), o.PostgreSQL), "PostgreSQL %q: one of %v", o.PostgreSQL, pgcluster.Versions())
+	bad.Unless(o.PostgreSQL == "" || slices.Contains(pgcluster.Known(), o.PostgreSQL), "PostgreSQL %q: one of %v", o.PostgreSQL, pgcluster.Known())
 	bad.Unless(o.Mode == Transaction || o.Mode == Session, "mode %q: %s or %s", o.Mode, Transaction, Session)
 	bad.Unless(o.PerEvent >= 1 && o.Others >= 0, "per event %d, for others %d: at least 1 and 0", o.PerEvent, o.Others)
 	bad.Unless(o.Clients >= 1 && o.Clients <= 200, "clients %d: from 1 to 200", o.Clients)

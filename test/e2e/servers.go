@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -31,6 +32,14 @@ const (
 
 // Full asks for the whole matrix: every driver against every version.
 var Full = os.Getenv("FENCEPOST_E2E_FULL") != ""
+
+// ConformingOff is the value "off" for standard_conforming_strings. If FENCEPOST_PG names a version that refuses it, it is "on".
+func ConformingOff() string {
+	if pgcluster.Override() >= "19" {
+		return "on"
+	}
+	return "off"
+}
 
 // WorkDir holds the program under test and the settings files.
 var WorkDir string
@@ -99,7 +108,7 @@ func (w *watcher) look(ctx context.Context, sql string, into ...any) error {
 // Server returns the running server of a version, starting it when it is first asked for.
 func Server(t testing.TB, version string) *pgcluster.Node {
 	t.Helper()
-	version = pgcluster.ForTest(t, version)
+	version = cmp.Or(pgcluster.Override(), pgcluster.ForTest(t, version))
 	servers.Lock()
 	start := servers.started[version]
 	if start == nil {
@@ -148,11 +157,15 @@ func stopServers() {
 	}
 }
 
-// Versions returns the versions to test on: those named, and in a full run every one, as far as they can be had.
+// Versions returns the versions to test on, as far as they can be had: those named, and in a full run also all of pgcluster.Versions.
+// With FENCEPOST_PG it returns only that one.
 func Versions(t testing.TB, named ...string) []string {
 	t.Helper()
+	if only := pgcluster.Override(); only != "" {
+		return []string{only}
+	}
 	if Full {
-		named = pgcluster.Versions()
+		named = slices.Compact(slices.Sorted(slices.Values(slices.Concat(pgcluster.Versions(), named))))
 	}
 	var here []string
 	for _, version := range named {

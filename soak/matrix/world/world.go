@@ -19,7 +19,7 @@ import (
 
 // Config says what to start.
 type Config struct {
-	Version     string // major version of PostgreSQL, "12" to "18"; "" for pgcluster.DefaultVersion
+	Version     string // major version of PostgreSQL, "12" to "19"; "" for pgcluster.DefaultVersion
 	Standbys    int    // streaming standbys beside the primary, 1 or more
 	Synchronous bool   // a commit waits for one standby, whichever; with one standby alone a dead server stops all writes
 	Quorum      bool   // a commit waits for two standbys

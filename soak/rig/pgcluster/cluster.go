@@ -39,7 +39,7 @@ const Superuser = "postgres"
 
 // Options says what to start. The zero value is one server of DefaultVersion that trusts everybody.
 type Options struct {
-	Version  string            // major version, "12" to "18"; "" for DefaultVersion
+	Version  string            // major version, "12" to "19"; "" for DefaultVersion
 	Standbys int               // streaming standbys beside the primary
 	Conf     map[string]string // settings of postgresql.conf, unquoted; they override the ones made here, on all nodes
 
@@ -115,7 +115,7 @@ func New(tb TB, opts Options) *Cluster {
 // initdb. Where FENCEPOST_PG is set it is the version of every cluster.
 func Start(ctx context.Context, opts Options) (_ *Cluster, err error) {
 	defer try.Catch(&err)
-	binDir := try.Get(Find(cmp.Or(os.Getenv("FENCEPOST_PG"), opts.Version)))
+	binDir := try.Get(Find(cmp.Or(Override(), opts.Version)))
 	as := account{try.Get(program.ServerAccount())}
 	from := try.Get(template(ctx, binDir, as))
 	dir := try.Get(os.MkdirTemp(cmp.Or(opts.Dir, workDir()), "fencepost-pg-"))

@@ -113,6 +113,7 @@ func TestEveryVersion(t *testing.T) {
 		}
 		t.Run(v, func(t *testing.T) {
 			t.Parallel()
+			NeedExactly(t, v)
 			c := New(t, Options{Version: v, Standbys: 1})
 			if got := query[string](t, c.Primary(), "SHOW server_version"); !strings.HasPrefix(got, v+".") {
 				t.Errorf("server_version = %q", got)

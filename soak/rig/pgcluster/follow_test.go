@@ -20,6 +20,7 @@ import (
 func TestStandbyTurns(t *testing.T) {
 	for _, version := range []string{"12", "15"} {
 		t.Run(version, func(t *testing.T) {
+			NeedExactly(t, version)
 			ctx := t.Context()
 			names := map[string]string{}
 			c := New(t, Options{Version: version, Standbys: 2, Upstream: func(n *Node) (string, error) {

@@ -14,8 +14,15 @@ import (
 // psql, pgbench and the other client programs. Where it cannot be had, the system's own takes its place.
 const DefaultVersion = "15"
 
-// Versions returns every major version that Start accepts, oldest first.
+// Latest is the newest major version that Start accepts. It is not among Versions, because CI has no time to repeat every test for it.
+// The tests that depend on the version name it.
+const Latest = "19"
+
+// Versions returns the major versions before Latest, oldest first. A test that is for every version runs on these.
 func Versions() []string { return []string{"12", "13", "14", "15", "16", "17", "18"} }
+
+// Known returns every major version that Start accepts, oldest first.
+func Known() []string { return append(Versions(), Latest) }
 
 // ErrMissing says that a version is not installed.
 var ErrMissing = errors.New("not installed: install it with the system's packages, or with make postgresql in Fencepost's source tree")
@@ -32,8 +39,8 @@ func Find(version string) (binDir string, err error) {
 	if bin := filepath.Join(systemDir, version, "bin"); hasServer(bin) {
 		return bin, nil
 	}
-	if !slices.Contains(Versions(), version) {
-		return "", fmt.Errorf("postgresql %s: not one of the versions known here (%s)", version, strings.Join(Versions(), ", "))
+	if !slices.Contains(Known(), version) {
+		return "", fmt.Errorf("postgresql %s: not one of the versions known here (%s)", version, strings.Join(Known(), ", "))
 	}
 	if dir, err := Prefix(version); err == nil && hasServer(filepath.Join(dir, "bin")) {
 		return filepath.Join(dir, "bin"), nil
@@ -44,6 +51,9 @@ func Find(version string) (binDir string, err error) {
 // Prefix is the folder in which a version is looked for that the operating system lacks. It need not exist.
 func Prefix(version string) (string, error) {
 	cache, err := cacheDir()
+	if version == Latest {
+		return filepath.Join(cache, "debian", version), err
+	}
 	return filepath.Join(cache, "conda-forge", version), err
 }
 
@@ -81,6 +91,27 @@ func Need(tb TB, version string) {
 	tb.Helper()
 	if !Available(version) {
 		tb.Skipf("PostgreSQL %s: %v", version, ErrMissing)
+	}
+}
+
+// Override returns the version that FENCEPOST_PG gives to every cluster, or "".
+func Override() string { return os.Getenv("FENCEPOST_PG") }
+
+// NeedAtLeast is Need for a test of what that version has brought. It also skips the test if the Override is older.
+func NeedAtLeast(tb TB, version string) {
+	tb.Helper()
+	Need(tb, version)
+	if Override() != "" && Override() < version {
+		tb.Skipf("the test needs PostgreSQL %s or newer", version)
+	}
+}
+
+// NeedExactly is Need for a test of how only that version behaves. It also skips the test if the Override is another.
+func NeedExactly(tb TB, version string) {
+	tb.Helper()
+	Need(tb, version)
+	if Override() != "" && Override() != version {
+		tb.Skipf("the test needs PostgreSQL %s", version)
 	}
 }
 

@@ -43,7 +43,7 @@ func TestMissingVersion(t *testing.T) {
 }
 
 func TestUnknownVersion(t *testing.T) {
-	if _, err := Find("9"); err == nil || !strings.Contains(err.Error(), "12, 13, 14, 15, 16, 17, 18") {
+	if _, err := Find("9"); err == nil || !strings.Contains(err.Error(), "12, 13, 14, 15, 16, 17, 18, 19") {
 		t.Errorf("error = %v", err)
 	}
 }
