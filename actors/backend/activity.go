@@ -47,9 +47,11 @@ type Process struct {
 
 func (p Process) waitsForStandby() bool { return p.WaitEvent == "SyncRep" }
 
-// writesWAL ignores case because PostgreSQL 17 has renamed WALWrite to WalWrite.
+// writesWAL ignores case because PostgreSQL 17 has renamed WALWrite to WalWrite. Since 19, the sleep of commit_delay before a flush
+// has a name too.
 func (p Process) writesWAL() bool {
-	return p.HasXID && strings.HasPrefix(strings.ToLower(p.WaitEvent), "wal")
+	waitsForWAL := strings.HasPrefix(strings.ToLower(p.WaitEvent), "wal") || p.WaitEvent == "CommitDelay"
+	return p.HasXID && waitsForWAL
 }
 
 func (a Activity) has(condition func(Process) bool) bool {

@@ -33,6 +33,7 @@ func TestCancelVerdicts(t *testing.T) {
 		runs      = Process{PID: 1}
 		wrote     = Process{PID: 1, HasXID: true}
 		flushes   = Process{PID: 1, HasXID: true, WaitEvent: "WalSync"}
+		delays    = Process{PID: 1, HasXID: true, WaitEvent: "CommitDelay"}
 		waits     = Process{PID: 1, HasXID: true, WaitEvent: "SyncRep"}
 		other     = Process{PID: 2, HasXID: true, WaitEvent: "SyncRep", QueryStart: "first"}
 		otherNext = Process{PID: 2, HasXID: true, WaitEvent: "SyncRep", QueryStart: "second"}
@@ -57,6 +58,7 @@ func TestCancelVerdicts(t *testing.T) {
 		"write, others commit":             {answers: []Activity{healthy(runs, other), healthy(runs, otherNext)}, forLimit: true},
 		"write that waits":                 {answers: []Activity{healthy(waits)}},
 		"write that is committing":         {answers: []Activity{healthy(flushes), healthy(waits)}},
+		"write that sleeps in its commit":  {answers: []Activity{healthy(wrote), healthy(delays), healthy(waits)}},
 		"write that only fills the WAL":    {answers: []Activity{healthy(flushes), healthy(wrote)}, forLimit: true},
 		"lock holder is checked again":     {answers: []Activity{healthy(wrote, blocked), healthy(waits)}},
 		"read, standby away":               {access: catalog.SeemsToRead, answers: []Activity{away(runs, other)}, forLeft: true, forLimit: true},

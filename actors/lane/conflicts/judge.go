@@ -55,7 +55,7 @@ func (s *sample) cause() cause {
 		switch *s.ReplayWait {
 		case "RecoveryConflictSnapshot":
 			return snapshot
-		case "BufferPin":
+		case "BufferPin", "BufferCleanup": // PostgreSQL 19 has renamed it.
 			return bufferPin
 		case "RecoveryConflictTablespace":
 			return allTransactions

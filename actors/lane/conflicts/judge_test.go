@@ -30,6 +30,7 @@ func TestWhenAReadEnds(t *testing.T) {
 	}{
 		{"a snapshot", waitsFor("RecoveryConflictSnapshot"), 1, 1},
 		{"a buffer pin", waitsFor("BufferPin"), 1, 1},
+		{"a buffer pin since PostgreSQL 19", waitsFor("BufferCleanup"), 1, 1},
 		{"a slow disk", waitsFor("DataFileRead"), never, never},
 		{"a busy startup process", waitsFor(""), never, never},
 		{"PostgreSQL 12", func(s *sample, _ int) { s.ReplayWait, s.Version = new(""), 120000 }, 2, 2},

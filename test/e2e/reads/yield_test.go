@@ -100,6 +100,29 @@ func TestReadsYieldToReplay(t *testing.T) {
 	}
 }
 
+// A row that was rolled back is in nobody's snapshot, so replay waits only for the read's pin on the page. The name of that wait event
+// depends on the version. The second conflict is with the read's snapshot.
+func TestReadsYieldTheirBufferPin(t *testing.T) {
+	t.Parallel()
+	for _, version := range Versions(t, "15", "19") {
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			g := newPatientReaders(t, Front{Version: version, Standbys: 1})
+			Must(t, g.Node.Configure(map[string]string{"synchronous_standby_names": "*", "synchronous_commit": "local"}))
+			Await(t, "the standby is synchronous", func() bool {
+				return g.Holds(g.Node, "EXISTS (SELECT FROM pg_stat_replication WHERE sync_state = 'sync')")
+			})
+			g.commitsAfter(t, "GRANT pg_monitor TO "+AnyUser+", "+AppUser)
+			for _, conflict := range [][]string{{"BEGIN; INSERT INTO counter VALUES (0); ROLLBACK", "VACUUM (TRUNCATE false) counter"}, vacuumCounter} {
+				c := g.warm(t, g.Transaction())
+				g.startsOnStandby(t, c, endlessRead, "query ~ 'count[(]'")
+				g.commitsAfter(t, conflict...)
+				Must(t, c.Expect(fmt.Sprintf(oneRow, g.row(atPrimary))))
+			}
+		})
+	}
+}
+
 func readsYield(t *testing.T, g *readers, conflict ...string) {
 	idle := g.withSnapshot(t)
 	idle.Does(t, "SET TimeZone = 'Asia/Tokyo'")
