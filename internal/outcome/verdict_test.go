@@ -150,12 +150,14 @@ func TestDescribe(t *testing.T) {
 		class Class
 		table string
 	}{
-		`insert into s . "Big_1" values (1)`:           {Write, "Big_1"},
-		`/* x */ UPDATE ONLY Orders SET a = 1`:         {Write, "orders"},
-		`delete from "it's"`:                           {Write, ""},
-		`merge into d.s.t using u on true`:             {Write, "t"},
-		`with x as (delete from u) update t set a = 1`: {Write, ""},
-		`insert into t values (1); delete from u`:      {Write, ""},
+		`insert into s . "Big_1" values (1)`:                             {Write, "Big_1"},
+		`/* x */ UPDATE ONLY Orders SET a = 1`:                           {Write, "orders"},
+		`delete from "it's"`:                                             {Write, ""},
+		`merge into d.s.t using u on true`:                               {Write, "t"},
+		`with x as (delete from u) update t set a = 1`:                   {Write, ""},
+		`insert into t values (1); delete from u`:                        {Write, ""},
+		`insert into t values (1) on conflict (a) do select returning a`: {Write, ""},
+		`insert into t select 1 on conflict (a) do update set a = 2`:     {Write, "t"},
 		`select f()`:                                    {Write, ""},
 		`create unique index on t (a)`:                  {Write, ""},
 		`create index concurrently on t (a)`:            {OtherWrite, ""},

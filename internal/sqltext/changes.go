@@ -13,7 +13,7 @@ type Changes struct {
 	NamesNotify, NamesTransactionID bool
 	// MayNameCommitLevel says that it may have synchronous_commit, also with Unicode escapes, or a set_config whose argument is that name.
 	MayNameCommitLevel bool
-	// Table is the target of a single INSERT, UPDATE, DELETE or MERGE.
+	// Table is the target of a single INSERT, UPDATE, DELETE or MERGE, if the count in its command tag is that of changed rows.
 	Table TableName
 }
 
@@ -31,10 +31,24 @@ func ReadChanges(text []byte, facts Facts) Changes {
 		MayNameCommitLevel: contains(text, "hron") || namesSetConfig(text) || bytes.Contains(text, []byte(`&"`)),
 	}
 	c.MayWrite = c.ShowsWrite || facts.Session != nil && MayWrite(text, facts)
-	if facts.Is(Plain) {
+	if facts.Is(Plain) && !selectsOnConflict(text) {
 		c.Table = changedTable(text)
 	}
 	return c
+}
+
+// selectsOnConflict reports whether a text may have ON CONFLICT DO SELECT. Its command tag also counts the rows that it has only found.
+func selectsOnConflict(text []byte) bool {
+	if !contains(text, "flic") {
+		return false
+	}
+	l := Lex(text)
+	for t := l.Next(); t.Class != End; t = l.Next() {
+		if l.Is(t, "do") && l.Is(l.Peek(), "select") {
+			return true
+		}
+	}
+	return l.Unsure
 }
 
 // namesSetConfig also looks into strings.
