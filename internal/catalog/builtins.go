@@ -62,7 +62,7 @@ const grammar = `all analyse analyze and any array as asymmetric assert between 
 // keywords are those for which the reader has a case.
 const keywords = `abort alter analyse analyze as begin case close cluster comment copy create cursor deallocate declare default delete discard distinct
 	do drop else end execute explain from grant hold import insert into join listen load loop merge only operator perform prepare reassign
-	refresh reindex reset revoke security select set show table temp temporary then truncate unlisten update vacuum values set_config nextval setval
+	refresh reindex repack reset revoke security select set show table temp temporary then truncate unlisten update vacuum values set_config nextval setval
 	setseed treat where group having order limit union intersect except ` + slotMakers
 
 // dependent are words without parentheses whose value depends on the session.

@@ -36,9 +36,9 @@ func (b *builder) plannerRunsCode() bool {
 var (
 	// typeReaders convert a value to a type that is only their argument, and so run the checks of any domain.
 	typeReaders = strings.Fields(`pg_input_is_valid pg_input_error_info domain_in array_in record_in range_in multirange_in
-		pg_restore_attribute_stats`)
-	// indexReaders evaluate the expressions of an index that is only their argument. Some belong to the extension amcheck.
-	indexReaders = strings.Fields(`brin_summarize_new_values brin_summarize_range bt_index_check bt_index_parent_check`)
+		pg_restore_attribute_stats pg_restore_extended_stats`)
+	// indexReaders evaluate the expressions of an index or a statistics object that is only their argument. Some belong to the extension amcheck.
+	indexReaders = strings.Fields(`brin_summarize_new_values brin_summarize_range bt_index_check bt_index_parent_check pg_restore_extended_stats`)
 )
 
 // nameIndirectCallers lets the names of those functions reach what they may run.

@@ -34,7 +34,7 @@ const externalFunctions = slotMakers + " " + sqlRunners + ` pg_drop_replication_
 	pg_stat_reset_single_table_counters pg_stat_reset_slru pg_stat_reset_subscription_stats
 	dblink dblink_cancel_query dblink_close dblink_exec dblink_fetch dblink_get_result dblink_open dblink_send_query
 	connectby crosstab crosstab2 crosstab3 crosstab4 xpath_table heap_force_freeze heap_force_kill pg_file_rename pg_file_unlink pg_file_write
-	pg_logfile_rotate pg_stat_statements_reset`
+	pg_logfile_rotate pg_stat_statements_reset pg_create_advice_stash pg_drop_advice_stash pg_set_stashed_advice pg_start_stash_advice_worker`
 
 func isKnownExtension(name string) bool {
 	return slices.Contains(localExtensions, name) || slices.Contains(passiveExtensions, name)

@@ -17,6 +17,7 @@ func TestTextActsOutside(t *testing.T) {
 		`DO LANGUAGE plperl 'spi_exec_query(shift)'`:                        true,
 		`SELECT public.dblink_exec($1, $2)`:                                 true,
 		`SELECT 'C:\', pg_reload_conf()`:                                    true,
+		`SELECT pg_set_stashed_advice('s', 1, NULL)`:                        true,
 		`SELECT pg_temp.f()`:                                                true,
 		`EXECUTE prepared`:                                                  true,
 		`CREATE VIEW v AS SELECT query_to_xml(a, true, true, '') FROM t`:    true,

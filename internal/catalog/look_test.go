@@ -74,9 +74,12 @@ func checkBorrowed(s *server) {
 	other := connect(s.T, s.node, s.name)
 	other.exec("BEGIN; LOCK t, u, whole, v; DROP MATERIALIZED VIEW m; DROP FUNCTION f CASCADE")
 	s.exec(`CREATE TEMP TABLE pg_class (); SET ROLE nobody; SET search_path = pg_temp, trap, pg_catalog; SET default_transaction_isolation = serializable;
-		SET default_transaction_deferrable = on; SET standard_conforming_strings = off; SET quote_all_identifiers = on; SET array_nulls = off;
+		SET default_transaction_deferrable = on; SET quote_all_identifiers = on; SET array_nulls = off;
 		SET enable_seqscan = off; SET enable_hashagg = off; SET work_mem = 64; SET jit_above_cost = 0; SET transform_null_equals = on;
 		SET client_encoding = LATIN1; SET lock_timeout = 1`)
+	if !s.isAtLeast("19") { // From then on it is always on.
+		s.exec("SET standard_conforming_strings = off")
+	}
 	const settings = "SELECT string_agg(name || setting, ' ') FROM pg_settings"
 	before := s.exec(settings)
 	got := s.look(nil)

@@ -16,7 +16,7 @@ import (
 	"fencepost/soak/rig/pgcluster"
 )
 
-var versions = flag.String("versions", "12,15,18", "of PostgreSQL")
+var versions = flag.String("versions", "12,15,18,19", "of PostgreSQL")
 
 // server is a connection to a database of a test's own.
 type server struct {
@@ -136,7 +136,7 @@ func TestOnPostgreSQL(t *testing.T) {
 			t.Run("choice", func(t *testing.T) { checkChoice(t, cluster) })
 			t.Run("classes", func(t *testing.T) { checkClasses(newDatabase(t, node, "classes")) })
 			for name, check := range map[string]func(*server){"fingerprint": checkFingerprint, "borrowed": checkBorrowed, "bodies": checkBodies,
-				"oids": checkOIDs, "access": checkAccess, "contrib": checkContrib} {
+				"oids": checkOIDs, "access": checkAccess, "contrib": checkContrib, "lists": checkLists} {
 				t.Run(name, func(t *testing.T) { check(newDatabase(t, node, name)) })
 			}
 		})

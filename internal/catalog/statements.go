@@ -85,7 +85,7 @@ func (r *reader) utility(text string, t, next sqltext.Token) {
 		r.kind = inert
 	case "refresh":
 		r.expected = refresh.set()
-	case "vacuum", "analyze", "analyse", "cluster", "reindex":
+	case "vacuum", "analyze", "analyse", "cluster", "repack", "reindex":
 		r.kind = inert
 		if r.use(name{hash: anyName}, maintain.set()); text != "reindex" {
 			return

@@ -80,7 +80,7 @@ func MayRunQuery(text []byte) bool {
 }
 
 var commandsWithoutQuery = []string{
-	"abort", "begin", "close", "commit", "deallocate", "end", "lock", "release", "reset", "rollback", "savepoint", "set", "show", "start",
+	"abort", "begin", "close", "commit", "deallocate", "end", "lock", "release", "reset", "rollback", "savepoint", "set", "show", "start", "wait",
 }
 
 func locksAdvisory(name []byte) bool {

@@ -32,3 +32,16 @@ func TestReadCourse(t *testing.T) {
 		}
 	}
 }
+
+func TestMayRunQuery(t *testing.T) {
+	for text, want := range map[string]bool{
+		"SET LOCAL a.b = 1; LOCK t":   false,
+		"WAIT FOR LSN '0/1'":          false,
+		"WAIT FOR LSN '0/1'; TABLE t": true,
+		"REPACK t":                    true,
+	} {
+		if got := MayRunQuery([]byte(text)); got != want {
+			t.Errorf("%s: %t", text, got)
+		}
+	}
+}

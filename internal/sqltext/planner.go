@@ -9,6 +9,7 @@ var (
 		"enable_", "geqo", "jit", "min_parallel_", "max_parallel_workers", "min_eager_agg_",
 		// These extensions have index types or planner hooks.
 		"hnsw.", "ivfflat.", "diskann.", "vchordrq.", "pg_hint_plan.", "hypopg.", "citus.", "columnar.", "timescaledb.",
+		"pg_plan_advice.", "pg_stash_advice.",
 	}
 	plannerSuffixes = []string{"_cost", "_collapse_limit"}
 	plannerNames    = []string{

@@ -5,7 +5,7 @@ import "strings"
 // lookedInto begin statements that do nothing to a session themselves; what they call is looked at.
 var lookedInto = keywords(`select insert update delete merge with values table begin start commit end rollback abort savepoint
 	release show fetch move notify lock truncate vacuum analyze analyse checkpoint reindex cluster comment grant revoke refresh explain
-	copy import security reassign alter`)
+	copy import security reassign alter repack wait`)
 
 // statement reads what one may do to its session, with its semicolon.
 func (r *reader) statement(head Token, defines bool) {

@@ -2,8 +2,8 @@ package sqltext
 
 import "bytes"
 
-// commitsInSteps reports whether the statement that begins with head has the trait CommitsInSteps. l is after head. VACUUM, CLUSTER and a
-// plain REINDEX also use several transactions, but a cancel leaves nothing of them to repair.
+// commitsInSteps reports whether the statement that begins with head has the trait CommitsInSteps. l is after head. VACUUM, CLUSTER, REPACK
+// and a plain REINDEX also use several transactions, but a cancel leaves nothing of them to repair.
 func commitsInSteps(l Lexer, head Token) bool {
 	switch {
 	case l.Is(head, "call"):

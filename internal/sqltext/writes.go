@@ -6,7 +6,7 @@ var (
 	// readingCommands are the first words of statements that change no data by themselves. COMMIT is among them, because it only
 	// confirms what earlier statements have written.
 	readingCommands = keywords(`select values table with show set reset discard begin start commit end rollback abort savepoint release
-		declare fetch move close deallocate listen unlisten explain copy`)
+		declare fetch move close deallocate listen unlisten explain copy wait`)
 	// writingWords make a write of such a statement, as in WITH … INSERT, SELECT INTO or EXPLAIN ANALYZE EXECUTE.
 	writingWords = keywords(`insert update delete merge into create refresh execute`)
 	// writingFunctions are the built-in functions that change data.

@@ -17,7 +17,7 @@ import (
 
 // strongCommand matches the usual commands that take a strong lock. It has only key words, so every page may show a match.
 var strongCommand = regexp.MustCompile(`(?:^|; )((?:alter|drop|create|refresh) (?:table|(?:unique )?index|(?:materialized )?view|trigger|schema)|` +
-	`truncate|vacuum(?: full)?|cluster|reindex|lock)\b`)
+	`truncate|vacuum(?: full)?|cluster|repack|reindex|lock)\b`)
 
 // findQueue sets c.ahead, unless the root blocks most of its victims by itself. It runs when the root is known.
 func (c *Crowd) findQueue() {

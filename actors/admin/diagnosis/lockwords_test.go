@@ -26,6 +26,17 @@ func TestBlockerOfAnEarlierCheck(t *testing.T) {
 	has(t, crowd(app, time.Minute, all).Cause(), "idle in transaction for 1", "at the last check, 1.5")
 }
 
+func TestCommandsThatTakeAStrongLock(t *testing.T) {
+	t.Parallel()
+	for query, want := range map[string]string{"vacuum full t": "VACUUM FULL", "repack t": "REPACK", "select repack from t": "statement"} {
+		waiter := blocker{&survey.LockRoot{}}
+		waiter.Query = query
+		if got := waiter.command(); got != want {
+			t.Errorf("%s is called %s", query, got)
+		}
+	}
+}
+
 func TestUncheckedStatementsAreNotCalledSlow(t *testing.T) {
 	t.Parallel()
 	all := []survey.Holder{activeHolder(nil)}

@@ -306,6 +306,29 @@ SELECT k('') --> replaceable,sets_local,sets_computed
 CREATE TABLE t (a int, b int GENERATED ALWAYS AS (abs(a)) VIRTUAL);
 SELECT * FROM t -->
 
+-- from 19: REPACK evaluates the expressions of indexes.
+CREATE FUNCTION locks(a int) RETURNS bool IMMUTABLE LANGUAGE plpgsql AS $$BEGIN RETURN pg_try_advisory_lock(1); END$$;
+CREATE TABLE t (a int); INSERT INTO t VALUES (1); CREATE INDEX ON t (locks(a));
+REPACK --> replaceable,keeps,folds
+REPACK t --> replaceable,keeps,folds
+WAIT FOR LSN '0/1' WITH (MODE 'primary_flush') -->
+
+-- from 19: restored statistics pass the checks of domains.
+CREATE FUNCTION locks(a int) RETURNS bool IMMUTABLE LANGUAGE plpgsql AS $$BEGIN RETURN pg_try_advisory_lock(1); END$$;
+CREATE DOMAIN d AS int CHECK (locks(VALUE)); CREATE TABLE u (a d, b int); CREATE STATISTICS s (mcv) ON a, b FROM u;
+SELECT pg_restore_extended_stats('schemaname', 'public', 'relname', 'u', 'statistics_schemaname', 'public', 'statistics_name', 's', 'inherited', false, 'most_common_vals', '{{1,1}}'::text[], 'most_common_freqs', '{1}'::float8[], 'most_common_base_freqs', '{1}'::float8[]) --> replaceable,keeps,folds
+
+-- from 19: the expressions of restored statistics are evaluated.
+CREATE FUNCTION locks(a int) RETURNS bool IMMUTABLE LANGUAGE plpgsql AS $$BEGIN RETURN pg_try_advisory_lock(1); END$$;
+CREATE TABLE u (a int, b int); CREATE STATISTICS s ON (a + locks(1)::int), b FROM u;
+SELECT pg_restore_extended_stats('schemaname', 'public', 'relname', 'u', 'statistics_schemaname', 'public', 'statistics_name', 's', 'inherited', false, 'exprs', '[{"null_frac": "0"}]'::jsonb) --> replaceable,keeps,folds
+
+-- from 19: ON CONFLICT DO SELECT
+CREATE FUNCTION sets() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN SET m.ins = 1; RETURN NEW; END$$;
+CREATE TABLE t (a int PRIMARY KEY); CREATE TRIGGER i BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION sets();
+INSERT INTO t VALUES (1) ON CONFLICT (a) DO SELECT FOR UPDATE RETURNING a --> replaceable,sets m.ins
+SELECT lag(a) IGNORE NULLS OVER (ORDER BY a) FROM t -->
+
 -- The operators of an extension, and the words that imply them.
 CREATE EXTENSION hstore;
 CREATE FUNCTION sign_of(n int) RETURNS int IMMUTABLE LANGUAGE sql AS $$SELECT CASE WHEN n > 0 THEN 1 ELSE 0 END$$;

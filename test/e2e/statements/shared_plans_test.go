@@ -6,6 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"fencepost/soak/rig/pgcluster"
 	. "fencepost/test/e2e"
 )
 
@@ -59,6 +60,25 @@ func TestClientsDoNotGetEachOthersPlans(t *testing.T) {
 				finds(t, exact, "5000", named)
 			}
 		})
+	}
+}
+
+func TestClientsDoNotGetEachOthersPlanAdvice(t *testing.T) {
+	t.Parallel()
+	pgcluster.NeedAtLeast(t, "19")
+	l := NewLab(t, "19", "default_pool_size = 1", CatalogStaysKnown)
+	l.SQL("CREATE TABLE descending AS SELECT generate_series(5000, 1, -1) AS n", "CREATE INDEX ON descending (n)", "ANALYZE descending",
+		"GRANT ALL ON descending TO PUBLIC", "ALTER DATABASE "+l.DB+" SET enable_bitmapscan = off",
+		"ALTER DATABASE "+l.DB+" SET session_preload_libraries = pg_plan_advice")
+	usual, advised := MustLogin(t, l.Transaction()), MustLogin(t, l.Transaction())
+	l.KnowsCatalog(usual)
+	advised.Does(t, "SET pg_plan_advice.advice = 'SEQ_SCAN(descending)'")
+	for _, c := range []*Raw{usual, advised} {
+		c.Says(t, "1 Z[I]", Parse("s", firstRowByPlan), Sync)
+	}
+	for range 2 {
+		usual.Says(t, "2 D[1] C[SELECT 1] Z[I]", Bind("", "s"), Execute("", 0), Sync)
+		advised.Says(t, "2 D[5000] C[SELECT 1] Z[I]", Bind("", "s"), Execute("", 0), Sync)
 	}
 }
 
