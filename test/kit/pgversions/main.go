@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 
 	"fencepost/soak/rig/pgcluster"
@@ -23,6 +24,10 @@ func main() {
 	wanted := flag.Args()
 	if len(wanted) == 0 {
 		wanted = pgcluster.Known()
+	}
+	if slices.Contains(wanted, pgcluster.Latest) {
+		// Its packages come from elsewhere, so it gets a head start. The loop waits for this attempt, and repeats it if it has failed.
+		go func() { _ = install(context.Background(), pgcluster.Latest) }()
 	}
 	var missing []string
 	for _, version := range wanted {
