@@ -71,7 +71,7 @@ func TestProbeNowIsNoPing(t *testing.T) {
 
 // A real server shows its promotion to a ping, logs nothing for it, and logs the text of the probe only once.
 func TestPingOnPostgreSQL(t *testing.T) {
-	for _, version := range pgcluster.Versions() {
+	for _, version := range pgcluster.Known() {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			standby := cluster(t, pgcluster.Options{Version: version, Standbys: 1, Conf: map[string]string{"log_statement": "all"}}).Standbys()[0]

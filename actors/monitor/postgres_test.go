@@ -44,7 +44,7 @@ func must(t *testing.T, err error) {
 // On every version, a role without privileges sees who may write, the identifier and the timeline out of recovery, and
 // sees a promotion with the right timeline within one interval although the control file still shows the old one.
 func TestRolesAndPromotion(t *testing.T) {
-	for _, version := range pgcluster.Versions() {
+	for _, version := range pgcluster.Known() {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			ctx := t.Context()
@@ -87,7 +87,10 @@ func TestRolesAndPromotion(t *testing.T) {
 			}
 			history, err := os.ReadFile(filepath.Join(second.DataDir, "pg_wal", "00000002.history"))
 			must(t, err)
-			if fork := fmt.Sprintf("1\t%X/%X\t", o.Recovered>>32, uint32(o.Recovered)); !strings.HasPrefix(string(history), fork) || o.Flushed <= o.Recovered {
+			var high, low uint64
+			_, err = fmt.Sscanf(string(history), "1\t%X/%X\t", &high, &low) // PostgreSQL 19 pads the second half with zeros.
+			must(t, err)
+			if high<<32|low != o.Recovered || o.Flushed <= o.Recovered {
 				t.Errorf("the timeline's history is %q: %+v", history, o)
 			}
 			t.Logf("the promotion was seen by what was asked %v after the server took writes", o.Asked.Sub(promoted))

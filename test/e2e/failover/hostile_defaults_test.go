@@ -17,7 +17,7 @@ import (
 var hostileDefaults = []string{
 	"default_transaction_read_only = on", "default_transaction_deferrable = on", "search_path = shadows, pg_catalog, public",
 	"DateStyle = 'German'", "IntervalStyle = sql_standard", "TimeZone = 'Asia/Kathmandu'", "extra_float_digits = -15", "bytea_output = escape",
-	"client_encoding = LATIN1", "standard_conforming_strings = off", "backslash_quote = off", "array_nulls = off", "transform_null_equals = on",
+	"client_encoding = LATIN1", "standard_conforming_strings = " + ConformingOff(), "backslash_quote = off", "array_nulls = off", "transform_null_equals = on",
 	"quote_all_identifiers = on", "client_min_messages = debug5", "debug_print_parse = on", "debug_print_plan = on", "role = weak", "row_security = off",
 	"jit_above_cost = 0", "lock_timeout = '1s'",
 }

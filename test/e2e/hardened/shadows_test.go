@@ -29,7 +29,7 @@ REVOKE ALL ON ALL FUNCTIONS IN SCHEMA shadows FROM PUBLIC`
 // None of Fencepost's own SQL uses an object that a database's owner has put in front of pg_catalog.
 func TestShadowedCatalog(t *testing.T) {
 	t.Parallel()
-	for _, version := range Versions(t, "18") {
+	for _, version := range Versions(t, "18", "19") {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			s := newSite(t, version)

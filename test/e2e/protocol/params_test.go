@@ -45,7 +45,7 @@ func TestSettingsAreCarried(t *testing.T) {
 		{"application_name": `it's "a" \ test; SELECT 1 --`},
 		{"client_encoding": "LATIN1", "TimeZone": "Asia/Tokyo"},
 		{"DateStyle": "German, DMY", "IntervalStyle": "iso_8601"},
-		{"standard_conforming_strings": "off", "application_name": `back\slash and 'quote'`},
+		{"standard_conforming_strings": ConformingOff(), "application_name": `back\slash and 'quote'`},
 		{"DateStyle": "SQL, DMY", "TimeZone": "America/St_Johns", "client_encoding": "WIN1252", "IntervalStyle": "sql_standard", "application_name": "all"},
 		{"TimeZone": "<+05>-05"},
 	}

@@ -34,6 +34,7 @@ var resets = []string{
 	away, "BEGIN", "RESET ALL", "ROLLBACK", "BEGIN", "SET LOCAL search_path TO DEFAULT", "SET SESSION work_mem TO DEFAULT", "COMMIT", ">RESET ALL",
 	away, ">SET TIME ZONE LOCAL", ">DISCARD ALL", away, "SELECT pg_advisory_unlock_all();CLOSE ALL;UNLISTEN *;RESET ALL;", // asyncpg's
 	away, "SET work_mem = '7MB'; RESET ALL; SELECT 1/0", "RESET ALL; SET work_mem = '7MB'",
+	"SET search_path = NULL", // Since PostgreSQL 19 this empties a list, and resets nothing.
 }
 
 const away = "SET search_path = pg_catalog; SET TimeZone = 'Asia/Tokyo'; SET statement_timeout = '9s'; SET app.tenant = 'x'; SET application_name = 'y'"
@@ -47,7 +48,7 @@ const everySetting = `SELECT string_agg(name || '=' || setting, E'\n' ORDER BY n
 // server's refusals.
 func TestStartupSettings(t *testing.T) {
 	t.Parallel()
-	for _, version := range Versions(t, "14", "18") {
+	for _, version := range Versions(t, "14", "18", "19") {
 		l := NewLab(t, version, "default_pool_size = 2", `track_extra_parameters = ["IntervalStyle", "search_path"]`) // 18 reports both
 		l.SQL("GRANT pg_monitor TO "+AnyUser, "ALTER DATABASE "+l.DB+" SET lock_timeout = '3s'", "CREATE SCHEMA other")
 		for i, packet := range startupPackets {

@@ -22,10 +22,7 @@ var hiddenWrites = []string{"SELECT nextval('runs')", "SELECT bump()", "SELECT s
 
 func replayVersions(t *testing.T, test func(t *testing.T, version string), usual ...string) {
 	t.Parallel()
-	if Full {
-		usual = []string{"12", "13", "14", "15", "16", "17", "18"}
-	}
-	for _, v := range usual {
+	for _, v := range Versions(t, usual...) {
 		t.Run(v, func(t *testing.T) { test(t, v) })
 	}
 }
@@ -52,7 +49,7 @@ func TestReplayProof(t *testing.T) {
 			Check(t, sql, got+" "+l.LastFailover(), err, "E[08007] Z[I] not_proved")
 		}
 		direct.Asks(t, "SELECT last_value - 1 FROM runs", fmt.Sprint(len(hiddenWrites)))
-	}, "12", "18")
+	}, "12", "18", "19")
 }
 
 // The connection ends at some byte of the answer; in a full run, at each. The client gets the server's own bytes, then the rest of

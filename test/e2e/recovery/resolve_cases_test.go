@@ -128,7 +128,7 @@ var rareBlocks = []commitCase{
 		last: Turn{Script(Run("BEGIN"), Run("SELECT writes('other')"), Run("COMMIT"), Run(insertMark), Sync),
 			"1 2 C[BEGIN] 1 2 D[1] C[SELECT 1] 1 2 C[COMMIT] 1 2 C[INSERT 0 1] Z[I]"}},
 	{name: "unusual settings", last: commitTurn, refusal: safeToRepeat,
-		before: Conversation{Says("SET client_encoding = SJIS", "C[SET] Z[I]"), Says("SET standard_conforming_strings = off", "C[SET] Z[I]"),
+		before: Conversation{Says("SET client_encoding = SJIS", "C[SET] Z[I]"), Says("SET standard_conforming_strings = "+ConformingOff(), "C[SET] Z[I]"),
 			Says("SET extra_float_digits = -15", "C[SET] Z[I]"), Says("SET synchronous_commit = local", "C[SET] Z[I]"),
 			Says("SET default_transaction_isolation = serializable", "C[SET] Z[I]"), BeginTurn, markTurn}},
 	{name: "pipelined transaction", refusal: safeToRepeat + " T D[1] C[SELECT 1] Z[I]",

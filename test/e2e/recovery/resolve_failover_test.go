@@ -135,7 +135,7 @@ func TestResolveAfterSlowPromotion(t *testing.T) {
 		g.replicateTo(standby)
 		g.failOver(standby)
 		g.judge(clients...)
-	})
+	}, "19") // Its pg_stat_wal_receiver also shows a receiver that only tries to connect.
 }
 
 // Each of these events moves the end of the primary's recovery past the position of a transaction that it never got.

@@ -118,7 +118,7 @@ Datum alone(PG_FUNCTION_ARGS) { PreventInTransactionBlock(true, "alone"); PG_RET
 func newAloneLab(t *testing.T) *resolveLab {
 	t.Helper()
 	const version = "18"
-	pgcluster.Need(t, version)
+	pgcluster.NeedExactly(t, version) // The latest version comes without its headers.
 	headers, err := exec.Command(filepath.Join(Server(t, version).BinDir, "pg_config"), "--includedir-server").Output()
 	Must(t, err)
 	dir, err := os.MkdirTemp("", "alone")

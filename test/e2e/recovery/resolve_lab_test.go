@@ -33,10 +33,10 @@ type resolveLab struct {
 	markCount int
 }
 
-// resolveVersions runs a test on the oldest version and on the newest.
-func resolveVersions(t *testing.T, test func(t *testing.T, version string)) {
+// resolveVersions runs a test on PostgreSQL 12 and 18, and on some more versions.
+func resolveVersions(t *testing.T, test func(t *testing.T, version string), more ...string) {
 	t.Parallel()
-	for _, version := range Versions(t, "12", "18") {
+	for _, version := range Versions(t, append([]string{"12", "18"}, more...)...) {
 		t.Run(version, func(t *testing.T) { test(t, version) })
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"fencepost/soak/rig/pgcluster"
 	. "fencepost/test/e2e"
 )
 
@@ -20,6 +21,9 @@ func TestRemoteSessionsAreNotShared(t *testing.T) {
 		{name: "old server", version: "12"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
+			if test.version == "12" {
+				pgcluster.NeedExactly(t, test.version)
+			}
 			lines := []string{"default_pool_size = 1", `catalog_interval = "1h"`}
 			if test.setting != "" {
 				lines = append(lines, test.setting)
@@ -45,6 +49,9 @@ func TestRemoteSessionsEndInSessionMode(t *testing.T) {
 	t.Parallel()
 	for version, keepsConnection := range map[string]bool{"18": true, "12": false} {
 		t.Run(version, func(t *testing.T) {
+			if !keepsConnection {
+				pgcluster.NeedExactly(t, version)
+			}
 			l := NewLab(t, version, "default_pool_size = 1")
 			createForeignTables(l)
 			a := MustLogin(t, l.Session())

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"fencepost/internal/wire"
+	"fencepost/soak/rig/pgcluster"
 	. "fencepost/test/e2e"
 )
 
@@ -81,6 +82,9 @@ func TestNotificationsInEveryEncoding(t *testing.T) {
 	}
 	for serverEncoding := range strings.FieldsSeq(serverEncodings) {
 		t.Run(serverEncoding, func(t *testing.T) {
+			if serverEncoding == "MULE_INTERNAL" { // PostgreSQL 19 has removed it.
+				pgcluster.NeedExactly(t, "18")
+			}
 			l := newEncodedLab(t, "18", serverEncoding)
 			notifier, direct, pooled := MustLogin(t, l.Direct()), MustLogin(t, l.Direct()), MustLogin(t, l.Transaction())
 			notifier.Does(t, sampleCharacters)

@@ -100,7 +100,7 @@ func TestNeighbours(t *testing.T) {
 			"CREATE FUNCTION privileged() RETURNS void LANGUAGE sql SECURITY DEFINER AS 'SET log_temp_files = 7'",
 			"CREATE VIEW setting AS SELECT set_config('search_path', 'a', false)", "GRANT SELECT ON setting TO PUBLIC")
 		for name, steps := range neighbourCases() {
-			if strings.HasPrefix(name, "18:") && version != "18" {
+			if strings.HasPrefix(name, "18:") && version < "18" {
 				continue
 			}
 			t.Run(version+"/"+name, func(t *testing.T) {

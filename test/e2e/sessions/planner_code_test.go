@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"fencepost/soak/rig/pgcluster"
 )
 
 const anIndex = "CREATE INDEX ON t# (a) WHERE SURE(1);"
@@ -40,6 +42,9 @@ func TestCodeThatRunsIndirectly(t *testing.T) {
 	const setting = 0
 	var cells []cell
 	for i, w := range indirectWays {
+		if w.name == "referenced table" && pgcluster.Override() >= "19" { // It checks this foreign key without the planner.
+			continue
+		}
 		// Since PostgreSQL 17, CREATE INDEX runs with a safe search_path.
 		w.create = "ALTER FUNCTION SURE SET search_path = public;" + w.create
 		texts := strings.NewReplacer("#", fmt.Sprint("_", i), "ACT", fmt.Sprint("act", setting), "SURE", fmt.Sprint("sure", setting))

@@ -1,6 +1,7 @@
 package sessions
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"fencepost/soak/rig/pgcluster"
 	"fencepost/soak/rig/try"
 	. "fencepost/test/e2e"
 )
@@ -104,6 +106,7 @@ type cell struct {
 func TestCodeThatRunsUnnamed(t *testing.T) {
 	t.Parallel()
 	for v, version := range []string{"15", "18"} {
+		version = cmp.Or(pgcluster.Override(), version)
 		for m, made := range []string{"before", "through", "past", "unknown"} {
 			t.Run(version+"/"+made, func(t *testing.T) {
 				t.Parallel()
