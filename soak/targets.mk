@@ -9,7 +9,7 @@ COMMITS_MATRIX = matrix -short -in-flight -after 2s -clients 40 -per-event 4
 COMMITS_EVENTS = crash,freeze,partition,switchover,crash-backend,crash-in-place
 
 .PHONY: soak-long
-soak-long: ## failovers of every kind with six arms, about 80 minutes; goes on where it was interrupted
+soak-long: ## failovers of every kind with six arms, about 100 minutes; goes on where it was interrupted
 	$(call servers)
 	$(BUILD_ENV) $(GO) run ./soak/cmd matrix $(SOAKFLAGS)
 

@@ -121,12 +121,12 @@ func (o *Options) timing() world.Timing {
 	return timing
 }
 
-// slowLimit is the clients' patience with a slow primary, or with two failovers in a row, of which they shall see the end.
+// slowLimit is the clients' patience with a slow primary, a late promotion or two failovers in a row, of which they shall see the end.
 const slowLimit = time.Minute
 
 // limit is the time for a transaction.
 func (o *Options) limit(event string) time.Duration {
-	if event == world.KindSlow || event == world.KindQuorum {
+	if event == world.KindSlow || event == world.KindLate || event == world.KindQuorum {
 		return max(o.Limit, slowLimit)
 	}
 	return o.Limit

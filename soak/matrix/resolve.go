@@ -12,7 +12,7 @@ import (
 
 var (
 	// resolvable are the events after which resolve_commits must know every outcome.
-	resolvable = []string{world.KindCrash, world.KindFreeze, world.KindPartition, world.KindSwitchover}
+	resolvable = []string{world.KindCrash, world.KindLate, world.KindFreeze, world.KindPartition, world.KindSwitchover}
 	// partlyResolvable are those after which an outcome may stay unknown for one of the listedReasons. They lose no acknowledged write,
 	// whatever the run's kind of replication.
 	partlyResolvable = []string{world.KindCrashBackend, world.KindCrashInPlace, world.KindQuorum}

@@ -15,9 +15,7 @@ func (r *Running) startStatusControl(ctx context.Context, s *Setup) error {
 }
 
 func (r *Running) launchResolving(ctx context.Context, s *Setup, binary string, args ...string) error {
-	// The wait must outlast the outage, or the outcome stays unknown.
-	database := product.Section{"shard": "main", "resolve_commits": true, "failover_max_reconnect": "30s"}
-	return r.launchFencepost(ctx, s, binary, product.Section{"on_promotion": "hold"}, database, args...)
+	return r.launchFencepost(ctx, s, binary, product.Section{"shard": "main", "resolve_commits": true}, args...)
 }
 
 // Commits counts the unanswered commits by what Fencepost has found out about them.

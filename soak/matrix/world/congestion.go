@@ -16,7 +16,7 @@ var (
 // congest slows the primary's network down, so that its loss finds commits at every stage. On loopback hardly any would be under way.
 func (c *course) congest() {
 	c.do(c.old, DidSlow, func() error {
-		if c.Name == KindCrash {
+		if c.Name == KindCrash || c.Name == KindLate {
 			// The WAL is slower than the answers, so the pooler knows transaction IDs that no standby has.
 			c.old.clients.SetLate(shortDelay, shortDelay)
 			c.old.peers.SetLate(longDelay, walDelay)

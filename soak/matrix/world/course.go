@@ -33,7 +33,7 @@ func (e *Event) Run(ctx context.Context, w *World) (Occurrence, error) {
 }
 
 func (t Timing) total() time.Duration {
-	return t.Detect + t.Demoted + t.Frozen + t.Cut + 2*t.Believes + t.ReadOnly + t.Copy + t.Dead + t.Slow + t.SlowMax + t.Congested
+	return t.Detect + t.Late + t.Demoted + t.Frozen + t.Cut + 2*t.Believes + t.ReadOnly + t.Copy + t.Dead + t.Slow + t.SlowMax + t.Congested
 }
 
 // course is an event under way. Once one of its steps has failed the others do nothing.

@@ -23,6 +23,7 @@ const (
 	KindReadOnly    = "read-only"       // the new primary has default_transaction_read_only = on for a while
 	KindPromoteCopy = "promote-copy"    // a standby is promoted beside the living primary, later withdrawn
 	KindSlow        = "slow"            // replies of the primary come late for a while
+	KindLate        = "late-promotion"  // a crash after which the promotion takes as long as with Patroni or RDS
 )
 
 // The kinds of CommitEvents.
@@ -79,6 +80,7 @@ const (
 // Timing is how long the parts of events take that are waited for on purpose.
 type Timing struct {
 	Detect    time.Duration // from the loss of a primary that nobody stopped on purpose to the promotion of another
+	Late      time.Duration // late-promotion: the same
 	Demoted   time.Duration // demote-in-place: from the old primary's answer as a standby to the promotion
 	Frozen    time.Duration // freeze: from SIGSTOP to SIGCONT
 	Cut       time.Duration // partition: until it is healed
@@ -97,7 +99,7 @@ func DefaultTiming() Timing {
 	return Timing{
 		Detect: time.Second, Demoted: 700 * time.Millisecond, Frozen: 5 * time.Second, Cut: 5 * time.Second, Believes: 4 * time.Second,
 		ReadOnly: 2 * time.Second, Copy: 3 * time.Second, Dead: 2 * time.Second,
-		Slow: time.Minute, SlowMin: 1500 * time.Millisecond, SlowMax: 3 * time.Second,
+		Late: 35 * time.Second, Slow: time.Minute, SlowMin: 1500 * time.Millisecond, SlowMax: 3 * time.Second,
 	}
 }
 
@@ -121,6 +123,7 @@ func Events(t Timing) []*Event {
 		{KindReadOnly, t, (*course).readOnly},
 		{KindPromoteCopy, t, (*course).promoteCopy},
 		{KindSlow, t, (*course).slow},
+		{KindLate, t, (*course).latePromotion},
 	}
 }
 

@@ -258,7 +258,7 @@ func TestBest(t *testing.T) {
 func TestOneEventAtATime(t *testing.T) {
 	leavesNoDescriptors(t)
 	s := setUp(t, Config{Standbys: 1})
-	if EventNamed("nonsense", short()) != nil || len(Events(short())) != 9 {
+	if EventNamed("nonsense", short()) != nil || len(Events(short())) != 10 {
 		t.Error("kinds of events")
 	}
 	if err := s.left([]int{os.Getpid()}); err == nil || strings.Count(err.Error(), "port") != 6 || strings.Count(err.Error(), "process") != 1 {

@@ -21,6 +21,11 @@ func (c *course) crash() {
 	c.rebuild(c.old)
 }
 
+func (c *course) latePromotion() {
+	c.timing.Detect = c.timing.Late
+	c.crash()
+}
+
 // The old primary comes back as a standby of one that is itself still a standby, and has replayed all there is.
 func (c *course) demote() {
 	c.stop()
