@@ -197,13 +197,16 @@ func handOver(s *Fencepost, c *net.UnixConn) {
 }
 
 // leaveHTTP closes admin_http, so that a load balancer's checks reach only the successor.
-func (b *sockets) leaveHTTP() {
+func (b *sockets) leaveHTTP() { b.stopHTTP(time.Second) }
+
+// stopHTTP cuts off the requests that are still running after patience.
+func (b *sockets) stopHTTP(patience time.Duration) {
 	if b.http == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	_ = b.http.Stop(ctx) // Requests that are still running are cut off.
+	_ = b.http.Stop(ctx)
 }
 
 // makeWay stops accepting, and waits until the clients that have connected to this process are logged in or refused.

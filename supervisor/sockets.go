@@ -158,7 +158,7 @@ func (b *sockets) listenFleet(s *Fencepost, cfg *config.Config) error {
 
 // close ends HTTP and closes the sockets that were not taken over.
 func (b *sockets) close() {
-	b.leaveHTTP()
+	b.stopHTTP(0) // No actor is left that could answer a request, and clients may be waiting for the next process.
 	if b.gossip != nil {
 		_ = b.gossip.Close()
 	}
