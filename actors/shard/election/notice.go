@@ -83,6 +83,7 @@ type report struct {
 	floor   uint32    // the highest floor that the notice is known to be as new as
 	sitting role.Host // the same for servers without timelines: the primary at that time
 	started time.Time // of the server that a switchover leaves
+	wait    wait      // of the switchover that the notice announces
 	undated bool      // from a source that trails: nothing shows yet that the notice is of the present
 	vacated bool      // the notice ended a vacancy
 	ignored string    // why the election does not follow it; "": it does
@@ -143,6 +144,9 @@ func (r *report) replace(m *Machine, ttl time.Duration, n Notice) (changed bool)
 		if r.Pushes || !sequel {
 			r.floor, r.sitting = m.bar(), m.last
 			r.undated = r.Trails && (!live || r.Stance == Abstains && r.undated)
+		}
+		if r.Pushes || !sequel || n.Stance != Leaving { // Another successor does not make it another switchover.
+			r.wait = wait{}
 		}
 		r.vacated, r.started = live && r.Stance == Vacant, time.Time{}
 		r.changes++

@@ -17,6 +17,7 @@ func (m *Machine) settle() {
 		m.raise()
 		m.sources.rule(m)
 		m.decide()
+		m.sources.limitWait(m)
 		m.noteLosers()
 	}
 	m.publish()

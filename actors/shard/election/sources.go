@@ -22,6 +22,7 @@ type SourceConfig struct {
 //	a notice  --the servers have nothing against it, and the other sources agree--> rules: every other host has an objection
 //	          --its leader is unknown, foreign or below the floor; the floor has risen since; sources disagree--> doubt and probes only
 //	          --TTL without an answer--> gone
+//	a switchover is announced --> writes wait --longestWait is over, and the server is proven writable--> writes go on until it stops
 //	calm      --the ruling keeps writes from a host that could take them--> dispute
 //	dispute   --it still does, or again, TTL after the dispute began--> overruled: doubt and probes only
 //	dispute, overruled --TTL without that, or the named host is writable on a new floor--> calm
@@ -209,21 +210,12 @@ func (s *Sources) bound(m *Machine) {
 func (s *Sources) blocks(m *Machine) bool {
 	r := s.ruling
 	if m.elected != nil && unfit(m, m.elected) == "" {
-		return !r.names(m.elected) || s.leaves(m)
+		return !r.names(m.elected) || s.holdsWrites(m)
 	}
 	if h := r.holder(m); h != nil && !m.seats.bars(m.now, m.cfg.SeatTTL(), h) {
 		return false
 	}
 	return slices.ContainsFunc(m.hosts, func(h *host) bool { return !r.names(h) && unfit(m, h) == "" })
-}
-
-// leaves reports whether a switchover holds the elected server's writes. An old primary that was restarted since has it behind it.
-func (s *Sources) leaves(m *Machine) bool {
-	r := s.ruling
-	if r == nil || r.Stance != Leaving || !r.names(m.elected) {
-		return false
-	}
-	return r.Next.Is(m.elected.Host, m.elected.Name) || r.started.IsZero() || r.started.Equal(m.elected.rec.Evidence().Started)
 }
 
 // objection is what the sources have against a host; "" for nothing.
@@ -239,7 +231,7 @@ func (s *Sources) names(h *host) bool { return s.ruling != nil && s.ruling.names
 
 // WhyPaused says why writes wait at their transaction boundaries, whatever failover_policy says; "" if they do not.
 func (s *Sources) WhyPaused(m *Machine) string {
-	if s.leaves(m) || s.planned && m.elected == nil {
+	if s.holdsWrites(m) || s.planned && m.elected == nil {
 		return s.ruling.says()
 	}
 	return ""
@@ -269,6 +261,7 @@ func (s *Sources) Obeyed(m *Machine, source string) bool {
 func (s *Sources) next(add func(time.Time)) {
 	for _, r := range s.reports {
 		add(r.heard.Add(s.cfg.TTL))
+		add(r.wait.until)
 	}
 	add(s.dispute.since.Add(s.cfg.TTL))
 }
