@@ -35,6 +35,7 @@ var commands = map[string]command{
 	"accept":      {admin: true, run: accept},
 	"acknowledge": {admin: true, run: acknowledge},
 	"dismiss":     {admin: true, run: dismiss},
+	"checkpoint":  {admin: true, run: checkpoint},
 	"switchover":  {admin: true, force: true, run: switchover},
 
 	"reconnect_clients": {admin: true, fleet: true, run: reconnectClients},

@@ -88,6 +88,18 @@ func forget(x *execution, s statement) error {
 	return x.finish("FORGET", x.command().Forget(ref))
 }
 
+func checkpoint(x *execution, s statement) error {
+	name, syntax := s.argument()
+	if syntax != nil {
+		return syntax
+	}
+	ref, err := x.shard(s, name)
+	if err != nil {
+		return err
+	}
+	return x.finish("CHECKPOINT", x.command().Checkpoint(ref))
+}
+
 func dismiss(x *execution, s statement) error {
 	name, err := s.argument()
 	if err != nil || name == "" {

@@ -82,6 +82,7 @@ const help = `
 	FORGET <shard> [FLEET]
 	ACCEPT <shard> ['<host:port>']
 	ACKNOWLEDGE <shard> '<WAL position>'
+	CHECKPOINT <shard>
 	SWITCHOVER <shard> [<seconds>] [WITHOUT <member>, ...] [WITH FORCE]
 	DISMISS <member>
 	DRAIN

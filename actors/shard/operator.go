@@ -85,6 +85,15 @@ func (a *decider) describe(now time.Time) Row {
 	return row
 }
 
+func (a *decider) primaryLogin() monitor.Config {
+	for _, h := range a.list {
+		if h.Host == a.election.View().Elected {
+			return a.monitors.config(h, a.mem.settings.login())
+		}
+	}
+	return monitor.Config{}
+}
+
 func (a *decider) pauseWrites(now time.Time, m *PauseWrites) {
 	v := a.election.View()
 	if o := a.election.Last(v.Elected); o.Verdict.OutOfRecovery() {
