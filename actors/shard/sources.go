@@ -20,9 +20,16 @@ import (
 type notices struct {
 	rules    election.Sources
 	members  map[string][]source.Member // by source
+	warnings map[string]warnings        // by source
 	discover bool                       // the settings list no hosts: the members are the hosts
 	hold     string                     // as published
 }
+
+// warnings are those that apply to a source, each with the time at which it is to be logged. That is zero once it has been.
+type warnings map[string]time.Time
+
+// warnAfter is how long a warning must apply before it is logged. A node seems to be missing until the names are resolved.
+const warnAfter = 10 * time.Second
 
 // sources runs the actors of a shard's sources and passes their notices to the election.
 type sources struct {
@@ -44,6 +51,7 @@ func (s *sources) configure(now time.Time) {
 		cfg.List, members[c.URL] = append(cfg.List, source.Spec(c)), n.members[c.URL]
 	}
 	n.members = members
+	n.warnings = map[string]warnings{}
 	if len(cfg.List) > 0 || len(n.rules.Rows(now)) > 0 {
 		s.a.elect(now, now, election.Consult{Sources: &n.rules, Config: cfg})
 	}
@@ -92,6 +100,7 @@ func (s *sources) named(now time.Time, m *source.Named) {
 	if receipt.Rejected == "" && len(m.Members) > 0 {
 		n.members[m.Source] = m.Members
 		s.discover(now)
+		s.warn(now, m)
 	}
 	a.elect(now, now, election.Told{Source: m.Source, Notice: m.Notice})
 	a.stale = true
@@ -110,6 +119,24 @@ func (s *sources) named(now time.Time, m *source.Named) {
 		}
 		m.Reply <- receipt
 	}
+}
+
+// warn logs each warning about a source once, and again after a reload.
+func (s *sources) warn(now time.Time, m *source.Named) {
+	n, current := &s.a.mem.notices, warnings{}
+	answer := source.Answer{Members: m.Members, NeverPromoted: m.NeverPromoted, Advice: m.Advice}
+	for _, text := range answer.Warnings(s.a.list) {
+		due, isKnown := n.warnings[m.Source][text]
+		switch {
+		case !isKnown:
+			due = now.Add(warnAfter)
+		case !due.IsZero() && !now.Before(due):
+			due = time.Time{}
+			s.a.logTransition(now, zerolog.WarnLevel, "source", "", "source "+m.Source+": "+text)
+		}
+		current[text] = due
+	}
+	n.warnings[m.Source] = current
 }
 
 // discover makes the members the hosts. The last primary stays: a manager drops a member whose agent has died, although its server runs.

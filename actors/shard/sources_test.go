@@ -3,6 +3,8 @@ package shard_test
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -84,5 +86,57 @@ func TestShardWithASource(t *testing.T) {
 		want("a reload removes the source", p.shard.View().Elected == hostA && running.Load() == 0 && p.row().Sources == nil)
 		p.close()
 		time.Sleep(2 * time.Second) // the runtime's throttle of dead letters
+	})
+}
+
+// withSource opens a shard whose source has no actor, so that the test speaks for it.
+func withSource(t *testing.T, hosts ...string) *place {
+	t.Helper()
+	s := settings(hosts...)
+	s.Sources, s.SourceTTL = []config.Source{{URL: "manager", Manager: config.Webhook}}, 30*time.Second
+	p := newPlace(t, s)
+	p.open()
+	p.probed(primary(hostA, 1), standby(hostB))
+	return p
+}
+
+func TestAnnouncementHoldsWritesForFourSeconds(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		p := withSource(t, hostA, hostB)
+		beat := func() { p.probed(primary(hostA, 1), standby(hostB)) }
+		p.send(&source.Named{Source: "manager", Notice: election.Notice{Stance: election.Leaving, Leader: election.Server{Name: hostA}}})
+		p.run(3*time.Second, beat)
+		p.wantElected("")
+		p.run(time.Second, beat)
+		p.wantElected(hostA)
+		p.close()
+	})
+}
+
+func TestWarningsOfASourceAreLoggedOnce(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		p := withSource(t, hostA, hostB)
+		answer := &source.Named{Source: "manager", Notice: election.Notice{Stance: election.Names, Leader: election.Server{Name: hostA}}, Advice: "some advice"}
+		for _, name := range []string{hostA, hostB, hostC} {
+			answer.Members = append(answer.Members, source.Member{Server: election.Server{Name: name}})
+		}
+		for _, step := range []struct {
+			lasts time.Duration
+			want  int
+		}{{5 * time.Second, 0}, {10 * time.Second, 1}, {time.Minute, 1}} {
+			p.run(step.lasts, func() {
+				p.probed(primary(hostA, 1), standby(hostB))
+				p.send(answer)
+			})
+			logged := fmt.Sprint(p.row().Transitions)
+			for _, text := range []string{hostC + ", which is not in hosts", "some advice"} {
+				if got := strings.Count(logged, text); got != step.want {
+					t.Errorf("after another %v, %q was logged %d times, want %d", step.lasts, text, got, step.want)
+				}
+			}
+		}
+		p.close()
 	})
 }

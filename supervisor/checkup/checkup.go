@@ -110,6 +110,9 @@ func (r *report) askSources(ctx context.Context, cfg *config.Config) (_ *config.
 				said, silent = "FAILED: "+err.Error(), errors.New("a source gave no usable answer")
 			}
 			r.say("shard %s, source %s: %s", name, c.URL, said)
+			for _, warning := range answer.Warnings(resolve(ctx, cfg, cfg.Shards[name].Hosts)) {
+				r.warn("shard "+name+", source "+c.URL, "%s", warning)
+			}
 			if len(s.Hosts) == 0 {
 				for _, m := range answer.Members {
 					s.Hosts = append(s.Hosts, config.Host{Addr: m.Name})

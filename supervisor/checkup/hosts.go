@@ -1,12 +1,16 @@
 package checkup
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
 
+	"fencepost/actors/monitor"
 	"fencepost/actors/shard"
+	"fencepost/actors/shard/election"
 	"fencepost/internal/config"
+	"fencepost/internal/dns"
 	"fencepost/internal/role"
 )
 
@@ -137,4 +141,24 @@ func describe(id *role.Identity) string {
 		what += fmt.Sprintf(", system identifier %d", id.SystemID)
 	}
 	return what
+}
+
+// resolve returns the hosts as the election would have them, once for each address. A name without an address stands for itself.
+func resolve(ctx context.Context, cfg *config.Config, hosts []config.Host) (list []election.HostConfig) {
+	ctx, cancel := context.WithTimeout(ctx, cfg.Fencepost.ServerConnectTimeout)
+	defer cancel()
+	for _, h := range hosts {
+		addresses, err := monitor.Resolve(ctx, dns.Default, h.Addr)
+		if err != nil {
+			addresses = []role.Host{role.Host(h.Addr)}
+		}
+		host := election.HostConfig{Name: h.Addr}
+		if h.Role == config.RoleReplica {
+			host.Role = election.Replica
+		}
+		for _, host.Host = range addresses {
+			list = append(list, host)
+		}
+	}
+	return list
 }

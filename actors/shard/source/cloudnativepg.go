@@ -49,6 +49,33 @@ func (r *replicaSpec) follows(name string) bool {
 	return r != nil && cmp.Or(r.Self, name) != r.Primary
 }
 
+// shutdownSpec says how the instances of a Cluster stop when their pods are deleted. Both times are in seconds.
+type shutdownSpec struct {
+	SmartShutdownTimeout *int
+	StopDelay            int
+}
+
+// The defaults are those of CloudNativePG's api/v1/cluster_funcs.go.
+const (
+	defaultSmartShutdown = 180
+	defaultStopDelay     = 1800
+	advisedSmartShutdown = 5
+)
+
+// advice warns of a long smart shutdown, in which the primary refuses new connections and no standby is promoted yet.
+func (s shutdownSpec) advice() string {
+	seconds := defaultSmartShutdown
+	if s.SmartShutdownTimeout != nil {
+		seconds = *s.SmartShutdownTimeout
+	}
+	isSkipped := seconds >= cmp.Or(s.StopDelay, defaultStopDelay) // The instance then goes straight to a fast shutdown.
+	if isSkipped || seconds <= advisedSmartShutdown {
+		return ""
+	}
+	return fmt.Sprintf("the Cluster's smartShutdownTimeout is %d. When the primary's pod is deleted, a session that bypasses Fencepost "+
+		"can stop writes for that many seconds. Set spec.smartShutdownTimeout to %d", seconds, advisedSmartShutdown)
+}
+
 func (c *cloudNativePG) watch(ctx context.Context, _ int, report Report) error {
 	clusters := selection{group: "/apis/postgresql.cnpg.io/v1", resource: "clusters", fields: "metadata.name=" + c.Path}
 	return withKube(c.Source, &c.printed, func(k kube) error {
@@ -107,6 +134,7 @@ func (c *cloudNativePG) answer(cluster *kubeObject, pods *listing, asked time.Ti
 		a.Stance, a.Leader = election.Names, target
 	}
 	a.Notice = c.settle(a.Notice, asked)
+	a.Advice = cluster.Spec.advice()
 	return a
 }
 

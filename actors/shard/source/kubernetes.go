@@ -74,6 +74,7 @@ type kubeObject struct {
 	Spec struct {
 		Containers []struct{ Ports []containerPort }
 		Replica    *replicaSpec
+		shutdownSpec
 	}
 	Status struct {
 		PodIP string

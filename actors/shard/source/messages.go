@@ -15,6 +15,9 @@ type (
 		Notice  election.Notice
 		Members []Member // none: the manager lists none, and the last ones stay
 		Reply   chan<- Receipt
+
+		NeverPromoted []string // as in Answer
+		Advice        string
 	}
 	// Silent says that an attempt to hear the manager has failed. Nothing answers.
 	Silent struct{ Source, Why string }

@@ -35,6 +35,16 @@ type patroniMember struct {
 	Name, Role, Host string
 	Port             int
 	Tags             map[string]any
+	API              string `json:"api_url"`
+}
+
+// isNeverPromoted reads the tags as Patroni does: nofailover decides if it is set, and otherwise a priority that is not above 0.
+func (m patroniMember) isNeverPromoted() bool {
+	if tag := m.Tags["nofailover"]; tag != nil {
+		return truthy(tag)
+	}
+	priority, err := strconv.Atoi(fmt.Sprint(m.Tags["failover_priority"]))
+	return err == nil && priority <= 0
 }
 
 func (m patroniMember) addr() string {
@@ -75,6 +85,9 @@ func (p patroni) answer(s *patroniState, clock time.Time) (a Answer) {
 			}
 		}
 		a.Members = append(a.Members, member(m.addr(), mark))
+		if m.isNeverPromoted() {
+			a.NeverPromoted = append(a.NeverPromoted, m.addr())
+		}
 	}
 	switch i := slices.IndexFunc(s.members, func(m patroniMember) bool { return m.Name == s.leader }); {
 	case s.standby:

@@ -143,6 +143,9 @@ func (p *patroniOnKubernetes) answer(k kube, objects patroniObjects, lock *patro
 		for i := range a.Members {
 			a.Members[i].Name = inNamespace(a.Members[i].Name, pods, k.namespace)
 		}
+		for i, name := range a.NeverPromoted {
+			a.NeverPromoted[i] = inNamespace(name, pods, k.namespace)
+		}
 	}
 	return a, err
 }

@@ -36,6 +36,10 @@ import (
 type Answer struct {
 	election.Notice
 	Members []Member
+	// NeverPromoted are the names of the members that the manager will not make the primary.
+	NeverPromoted []string
+	// Advice is about a setting of the manager that prolongs outages, or "".
+	Advice string
 }
 
 // Report passes an answer to the shard and blocks until the receipt. It fails for an answer that is unusable or rejected.
@@ -198,7 +202,7 @@ func (w *worker) report(ctx context.Context, a Answer) (Receipt, error) {
 		return Receipt{}, err
 	}
 	reply := make(chan Receipt, 1)
-	w.send(&Named{Source: w.cfg.Name, Notice: a.Notice, Members: a.Members, Reply: reply})
+	w.send(&Named{Source: w.cfg.Name, Notice: a.Notice, Members: a.Members, NeverPromoted: a.NeverPromoted, Advice: a.Advice, Reply: reply})
 	select {
 	case <-ctx.Done():
 		return Receipt{}, ctx.Err()
