@@ -15,9 +15,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"fencepost/actors/admin/orders"
+	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/source"
 	"fencepost/internal/config"
 	"fencepost/internal/guard"
+	"fencepost/internal/role"
 	"fencepost/internal/safetext"
 )
 
@@ -26,6 +28,7 @@ type switchover struct {
 	notices                   chan string
 	shard, manager, candidate string
 	ca, cert, key             string
+	without                   []string
 	limit                     time.Duration
 	isForced                  bool
 	out                       io.Writer
@@ -37,9 +40,10 @@ func switchoverCommand() *cobra.Command {
 	c := loginCommand(&cobra.Command{
 		Use:   "switchover SHARD",
 		Short: "Pause writes while another host becomes the primary",
-		Long: `Pause a shard's writes between transactions, at every member of a fleet, until
-another host is the primary. When the command says so, shut the old primary down
-cleanly, and promote a standby that has received all of its WAL.
+		Long: `Run a checkpoint on a shard's primary. Then pause its writes between transactions,
+at every member of a fleet, until another host is the primary. When the command
+says so, shut the old primary down cleanly, and promote a standby that has
+received all of its WAL.
 With --manager the command asks Patroni to do that. Writes resume on an
 error, at --timeout, and when the command is interrupted.
 
@@ -60,6 +64,7 @@ Patroni's user comes from PATRONI_RESTAPI_PASSWORD.
 	c.Flags().StringVar(&s.key, "key-file", "", "key of the client certificate")
 	c.Flags().DurationVar(&s.limit, "timeout", 30*time.Second, "how long writes wait at most")
 	c.Flags().BoolVar(&s.isForced, "force", false, "end pinned and session-mode clients between transactions")
+	c.Flags().StringArrayVar(&s.without, "without", nil, "a missing member that is stopped; may be repeated")
 	return c
 }
 
@@ -78,47 +83,53 @@ func (s *switchover) connect(ctx context.Context, login *pgconn.Config) (*pgconn
 }
 
 func (s *switchover) run(ctx context.Context, conn *pgconn.PgConn) error {
-	ctx, end := context.WithTimeout(ctx, s.limit+30*time.Second)
-	defer end()
-	ask, err := s.plan(ctx, conn)
+	shard, err := s.readShard(ctx, conn)
 	if err != nil {
 		return err
 	}
-	s.say("waiting for the transactions of shard %s to end", s.shard)
-	var results []*pgconn.Result
-	done, refused := make(chan error, 1), make(chan error, 1)
-	guard.Go(func(p *guard.Panic) { done <- p }, func() { // ends with the connection
-		var err error
-		results, err = conn.Exec(ctx, s.statement()).ReadAll()
-		done <- err
-	})
-	for {
-		select {
-		case text := <-s.notices:
-			if s.say("%s", text); ask != nil {
-				s.say("asking Patroni to switch over")
-				guard.Go(func(p *guard.Panic) { refused <- p }, func() { refused <- ask(ctx) }) // ends with ctx
+	request, err := s.plan(ctx, conn, shard)
+	if err != nil {
+		return err
+	}
+	if err := s.checkpoint(ctx, conn, shard["elected"]); err != nil {
+		return err
+	}
+	return s.pause(ctx, conn, request)
+}
+
+// consoleLimit is how long the console may take to answer, beyond the time that a statement is given.
+const consoleLimit = 30 * time.Second
+
+// show returns those rows of a view that have the shard's name in a column. NULL is "".
+func (s *switchover) show(ctx context.Context, conn *pgconn.PgConn, view, column string) (rows []map[string]string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, consoleLimit)
+	defer cancel()
+	results, err := conn.Exec(ctx, "SHOW "+view).ReadAll()
+	for _, r := range results {
+		for _, values := range r.Rows {
+			row := map[string]string{}
+			for i, field := range r.FieldDescriptions {
+				row[field.Name] = string(values[i])
 			}
-		case err := <-refused:
-			if err != nil {
-				return fmt.Errorf("the manager did not confirm the switchover, writes resume: %w", err)
+			if row[column] == s.shard {
+				rows = append(rows, row)
 			}
-		case err := <-done:
-			return s.report(results, err)
 		}
 	}
+	return rows, err
 }
 
-func (s *switchover) statement() string {
-	text := fmt.Sprintf(`SWITCHOVER "%s" %d`, strings.ReplaceAll(s.shard, `"`, `""`), int(s.limit.Seconds()))
-	if s.isForced {
-		text += " WITH FORCE"
+// readShard returns the shard's row of SHOW SHARDS, or nil if there is no such shard.
+func (s *switchover) readShard(ctx context.Context, conn *pgconn.PgConn) (map[string]string, error) {
+	rows, err := s.show(ctx, conn, "SHARDS", "name")
+	if err != nil || len(rows) == 0 {
+		return nil, err
 	}
-	return text
+	return rows[0], nil
 }
 
-// plan checks the manager before any write waits; nil without one.
-func (s *switchover) plan(ctx context.Context, conn *pgconn.PgConn) (ask func(context.Context) error, err error) {
+// plan checks the manager before any write waits. It returns nil without one.
+func (s *switchover) plan(ctx context.Context, conn *pgconn.PgConn, shard map[string]string) (*source.Switchover, error) {
 	if s.manager+s.candidate == "" {
 		return nil, nil
 	}
@@ -126,27 +137,132 @@ func (s *switchover) plan(ctx context.Context, conn *pgconn.PgConn) (ask func(co
 	if rule != "" || m.Manager != config.Patroni || m.Store != "" {
 		return nil, errors.New("--manager must be Patroni's REST API, without a password: patroni+http(s)://[user@]host:port")
 	}
+	if shard == nil {
+		return nil, errors.New("no such shard: " + s.shard)
+	}
 	m.Secret, m.CAFile, m.CertFile, m.KeyFile = config.NewSecret(os.Getenv("PATRONI_RESTAPI_PASSWORD")), s.ca, s.cert, s.key
-	shards, err := conn.Exec(ctx, "SHOW SHARDS").ReadAll()
+	request := &source.Switchover{Manager: m, Candidate: s.candidate}
+	request.SystemID, _ = strconv.ParseUint(shard["system_identifier"], 10, 64) // 0 matches no cluster.
+	rows, err := s.show(ctx, conn, "REPLICATION", "shard")
 	if err != nil {
 		return nil, err
 	}
-	for _, r := range shards {
-		column := slices.IndexFunc(r.FieldDescriptions, func(f pgconn.FieldDescription) bool { return f.Name == "system_identifier" })
-		for _, row := range r.Rows {
-			if column >= 0 && string(row[0]) == s.shard {
-				id, _ := strconv.ParseUint(string(row[column]), 10, 64)
-				return source.PlanSwitchover(ctx, m, id, s.candidate)
-			}
+	for _, row := range rows {
+		host := election.HostConfig{Host: role.Host(row["address"]), Name: row["host"]}
+		if row["configured_role"] == election.Replica.String() {
+			host.Role = election.Replica
+		}
+		request.Hosts = append(request.Hosts, host)
+		if row["role"] == "standby" && host.Role != election.Replica {
+			request.Standbys = append(request.Standbys, host.Name)
 		}
 	}
-	return nil, errors.New("no such shard: " + s.shard)
+	warnings, err := request.Plan(ctx)
+	for _, warning := range warnings {
+		s.say("warning: %s", warning)
+	}
+	return request, err
 }
 
-func (s *switchover) report(results []*pgconn.Result, err error) error {
-	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
-		return errors.New(strings.TrimSpace(e.Message + "\n" + e.Detail + "\n" + strings.ReplaceAll(e.Hint, "WITH FORCE", "--force")))
+// checkpoint keeps the long part of the primary's shutdown out of the pause. A switchover works without it, so a refusal is only reported.
+func (s *switchover) checkpoint(ctx context.Context, conn *pgconn.PgConn, primary string) error {
+	if primary == "" {
+		return nil
 	}
+	s.say("running a checkpoint on %s, while writes continue", primary)
+	err := conn.Exec(ctx, "CHECKPOINT "+quoted(s.shard)).Close()
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
+		s.say("warning: writes will wait for the checkpoint too: %s", strings.TrimSuffix(e.Message+". "+e.Hint, ". "))
+	} else if err != nil {
+		return err
+	}
+	// After a failover, the operator's script would promote a second server.
+	shard, err := s.readShard(ctx, conn)
+	if err == nil && shard["elected"] != primary {
+		return fmt.Errorf("%s has stopped being the primary during the checkpoint, so no switchover was begun", primary)
+	}
+	return err
+}
+
+// pause runs SWITCHOVER, and asks the manager when all writes wait. request is nil without a manager.
+func (s *switchover) pause(ctx context.Context, conn *pgconn.PgConn, request *source.Switchover) error {
+	ctx, end := context.WithTimeout(ctx, s.limit+consoleLimit)
+	defer end()
+	s.say("waiting for the transactions of shard %s to end", s.shard)
+	var results []*pgconn.Result
+	done, answered := make(chan error, 1), make(chan error, 1)
+	guard.Go(func(p *guard.Panic) { done <- p }, func() { // ends with the connection
+		var err error
+		results, err = conn.Exec(ctx, s.statement()).ReadAll()
+		done <- err
+	})
+	outlook := "" // It says what is known of Patroni, once that has been asked.
+	for {
+		select {
+		case text := <-s.notices:
+			if s.say("%s", text); request != nil {
+				s.say("asking Patroni to switch over")
+				outlook = mayStillSwitch
+				guard.Go(func(p *guard.Panic) { answered <- p }, func() { answered <- request.Ask(ctx) }) // ends with ctx
+			}
+		case err := <-answered:
+			switch {
+			case err == nil:
+				outlook = hasSwitched
+			case errors.Is(err, source.ErrStillSwitching):
+				s.say("Patroni has not finished yet, so writes keep waiting")
+			case errors.Is(err, source.ErrRefused):
+				return fmt.Errorf("writes resume: %w", err)
+			default:
+				return fmt.Errorf("the manager did not confirm the switchover, writes resume: %w\n%s", err, outlook)
+			}
+		case err := <-done:
+			if err != nil {
+				return explainFailure(err, outlook)
+			}
+			s.report(results)
+			return nil
+		}
+	}
+}
+
+// The outlooks after a pause has ended without a new primary.
+const (
+	mayStillSwitch = "Patroni may still switch over, and open transactions can fail then. Run patronictl list before you try again."
+	hasSwitched    = "Patroni has switched over. Run fencepost explain to see whether the new primary gets the writes."
+)
+
+// inFlags words the console's advice for this command.
+var inFlags = strings.NewReplacer("WITH FORCE", "--force", "WITHOUT", "--without")
+
+func explainFailure(err error, outlook string) error {
+	e, isConsoleError := errors.AsType[*pgconn.PgError](err)
+	if !isConsoleError {
+		return errors.New(strings.TrimSpace(err.Error() + "\n" + outlook))
+	}
+	lines := []string{e.Message, inFlags.Replace(e.Detail), inFlags.Replace(e.Hint), outlook}
+	if outlook != "" { // The console says that its command was aborted, which does not stop Patroni.
+		lines[0] = "the pause has ended before every member had the new primary"
+	}
+	return errors.New(strings.Join(slices.DeleteFunc(lines, func(line string) bool { return line == "" }), "\n"))
+}
+
+func quoted(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
+
+func (s *switchover) statement() string {
+	text := fmt.Sprintf("SWITCHOVER %s %d", quoted(s.shard), int(s.limit.Seconds()))
+	separator := " WITHOUT "
+	for _, member := range s.without {
+		text += separator + quoted(member)
+		separator = ", "
+	}
+	if s.isForced {
+		text += " WITH FORCE"
+	}
+	return text
+}
+
+func (s *switchover) report(results []*pgconn.Result) {
 	for _, r := range results {
 		for _, row := range r.Rows { // member, paused_ms, from, to
 			text := fmt.Sprintf("%s is the primary instead of %s", row[3], row[2])
@@ -159,5 +275,4 @@ func (s *switchover) report(results []*pgconn.Result, err error) error {
 			s.say("%s", text)
 		}
 	}
-	return err
 }

@@ -3,15 +3,12 @@ package source
 import (
 	"cmp"
 	"context"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"time"
 
 	"fencepost/actors/shard/election"
-	"fencepost/internal/config"
 )
 
 const (
@@ -123,52 +120,4 @@ func readCluster(ctx context.Context, w *web) (_ *patroniState, clock time.Time,
 		}
 	}
 	return s, clockOf(header), nil
-}
-
-// PlanSwitchover checks that a Patroni's REST API manages the cluster with this identifier, and has the candidate ("": any member).
-// The result asks for the switchover, once, and blocks until Patroni answers or its context ends.
-func PlanSwitchover(ctx context.Context, c config.Source, systemID uint64, candidate string) (ask func(context.Context) error, err error) {
-	for _, endpoint := range c.Endpoints {
-		var failed error
-		if ask, failed = (patroni{c}).plan(ctx, endpoint, systemID, candidate); failed == nil {
-			return ask, nil
-		}
-		err = errors.Join(err, failed)
-	}
-	return nil, err
-}
-
-func (p patroni) plan(ctx context.Context, endpoint string, systemID uint64, candidate string) (func(context.Context) error, error) {
-	w, err := newWeb(p.Source, endpoint)
-	if err != nil {
-		return nil, err
-	}
-	defer w.close()
-	id, err := p.identify(ctx, w)
-	if err != nil {
-		return nil, err
-	}
-	state, _, err := readCluster(ctx, w)
-	switch {
-	case err != nil:
-		return nil, err
-	case id != systemID:
-		return nil, fmt.Errorf("%s manages another cluster, with system identifier %d", w.base, id)
-	case state.leader == "":
-		return nil, fmt.Errorf("%s has no leader", w.base)
-	case candidate != "" && !slices.ContainsFunc(state.members, func(m patroniMember) bool { return m.Name == candidate && m.Name != state.leader }):
-		return nil, fmt.Errorf("%s has no standby %q", w.base, candidate)
-	}
-	order := object{"leader": state.leader}
-	if candidate != "" {
-		order["candidate"] = candidate
-	}
-	if w.limit = time.Hour; p.User != "" {
-		w.header.Set("Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(p.User+":"+p.Secret.Reveal())))
-	}
-	return func(ctx context.Context) error {
-		defer w.close()
-		_, err := w.call(ctx, http.MethodPost, "/switchover", order, nil)
-		return err
-	}, nil
 }

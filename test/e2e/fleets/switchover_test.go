@@ -128,3 +128,21 @@ func starterCutOff(t *testing.T) {
 	p.unharmed(p.writers...)
 	p.free(primary, p.Members...)
 }
+
+func TestSwitchoverCommandLeavesAMemberOut(t *testing.T) {
+	t.Parallel()
+	l := StartFleet(t, fleet.Config{})
+	frozen := l.Members[0]
+	Freeze(t, frozen)
+	missed(t, frozen, l.Members[1:]...)
+	program, err := Program()
+	Must(t, err)
+	at := Place{Addr: l.Members[1].Addr, Database: "fencepost"}
+	args := []string{"switchover", "main", "--timeout", "1s", "--dsn", "postgresql://" + fleet.Admin + "@" + at.Addr}
+	out, _ := at.Command(t, nil, program, args...)
+	Mentions(t, "the advice", out, `add --without "member"`)
+	Await(t, "a pause without the missing member", func() bool { // On a slow machine, the second can be over before that.
+		out, _ := at.Command(t, nil, program, append(args, "--without", frozen.Name)...)
+		return strings.Contains(out, "paused at every member but "+frozen.Name)
+	})
+}
