@@ -242,7 +242,7 @@ func explainFailure(err error, outlook string) error {
 	}
 	lines := []string{e.Message, inFlags.Replace(e.Detail), inFlags.Replace(e.Hint), outlook}
 	if outlook != "" { // The console says that its command was aborted, which does not stop Patroni.
-		lines[0] = "the pause has ended before every member had the new primary"
+		lines[0] = "the pause has ended, although the switchover is not complete"
 	}
 	return errors.New(strings.Join(slices.DeleteFunc(lines, func(line string) bool { return line == "" }), "\n"))
 }
