@@ -9,8 +9,10 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"os/exec"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -81,6 +83,20 @@ func (r *rig) firstAfter(times chan time.Time) func(time.Time) time.Time {
 	}
 }
 
+// refusesUnlisted asks a Fencepost whose hosts lacks a node for a switchover to that node.
+func (r *rig) refusesUnlisted(n *node, manager string) {
+	partial := *r
+	partial.hosts = slices.DeleteFunc(slices.Clone(r.hosts), func(host string) bool { return host == n.relays[0].Addr() })
+	f := get(product.Start(r.Context(), partial.configure("partial", nil)))
+	defer f.End()
+	r.until("a primary", func() bool { return slices.Contains(partial.hosts, get(f.Shard(r.Context()))["elected"]) })
+	said, err := exec.Command(r.program, "switchover", "main", "-d", "postgres://admin:secret@"+f.Addr, "--manager", manager, "--candidate", n.name).CombinedOutput()
+	r.Logf("%s", said)
+	if err == nil || !strings.Contains(string(said), "is not in hosts") {
+		r.Error("the candidate was not refused")
+	}
+}
+
 // FENCEPOST_EVENTS chooses events by a regular expression.
 func TestPatroniEtcd(t *testing.T) {
 	r := newRig(t)
@@ -94,6 +110,15 @@ func TestPatroniEtcd(t *testing.T) {
 	wait := func(d time.Duration) { poll.For(r.Context(), d) }
 	switchover := func(more string) {
 		t.Log(call("POST", "http://"+p.api+"/switchover", fmt.Sprintf(`{"leader": %q, "candidate": %q%s}`, p.name, next.name, more)))
+	}
+	command := func(manager string) {
+		r.run("%s switchover main -d postgres://admin:secret@%s --manager %s --candidate %s", r.program, byREST.Addr, manager, next.name)
+		t.Logf("\n%s", get(os.ReadFile(r.dir+"/command.log")))
+	}
+	slowCheckpoint := func() {
+		pid := get(strconv.Atoi(r.sql(p.relays[0].Addr(), "postgres", "SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'")))
+		must(syscall.Kill(pid, syscall.SIGSTOP))
+		time.AfterFunc(20*time.Second, func() { syscall.Kill(pid, syscall.SIGCONT) })
 	}
 	cut := func(ways ...*relay.Relay) {
 		for _, way := range ways {
@@ -114,10 +139,14 @@ func TestPatroniEtcd(t *testing.T) {
 	for _, e := range []event{
 		{name: "switchover", clean: "etcd", do: func() { switchover("") }},
 		{name: "scheduled", clean: "etcd rest", do: func() { switchover(`, "scheduled_at": "` + time.Now().Add(5*time.Second).Format(time.RFC3339) + `"`) }},
-		{name: "command", clean: "etcd rest", do: func() {
-			r.run("%s switchover main -d postgres://admin:secret@%s --manager %s --candidate %s", r.program, byREST.Addr, rest, next.name)
-			t.Logf("\n%s", get(os.ReadFile(r.dir+"/command.log")))
+		{name: "slow checkpoint", longestGap: 12 * time.Second, do: func() { slowCheckpoint(); switchover("") }},
+		{name: "command", clean: "etcd rest", do: func() { command(rest) }},
+		{name: "command, slow checkpoint", clean: "etcd rest", longestGap: 12 * time.Second, do: func() {
+			r.sql(p.relays[0].Addr(), "postgres", "GRANT pg_checkpoint TO app")
+			slowCheckpoint()
+			command("patroni+http://" + next.api)
 		}},
+		{name: "unlisted candidate", stays: true, clean: "etcd rest none", do: func() { r.refusesUnlisted(next, rest) }},
 		{name: "kill server", stays: true, do: func() { signal(p.data, syscall.SIGKILL); wait(2 * time.Second) }},
 		{name: "kill node", do: both(syscall.SIGKILL), heal: relaunch},
 		{name: "kill Patroni", do: func() { p.agent.Signal(syscall.SIGKILL) }, heal: relaunch},

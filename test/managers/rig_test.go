@@ -295,6 +295,8 @@ type event struct {
 	clean string // the arms that must see no error
 	do    func()
 	heal  func()
+	// longestGap is the longest time for which an arm may have no write; 0: any.
+	longestGap time.Duration
 	// noticed is when the manager deposed the primary, by a witness other than Fencepost; nil or zero: not known.
 	noticed func(after time.Time) time.Time
 }
@@ -333,6 +335,9 @@ func (r *rig) play(e event) {
 			e.name, a.Name, gap.Milliseconds(), resumed.Milliseconds(), elsewhere, lastOld.Milliseconds(), late, codes)
 		if clean := strings.Contains(e.clean, a.Name); codes["25006"] > 0 || a.Name != "none" && late > 0 || clean && (len(codes) > 0 || e.stays && elsewhere > 0) {
 			r.Errorf("%s: %s failed", e.name, a.Name)
+		}
+		if e.longestGap > 0 && gap > e.longestGap {
+			r.Errorf("%s: %s had no write for %v", e.name, a.Name, gap)
 		}
 	}
 	if e.heal != nil {
