@@ -16,7 +16,7 @@ func TestTimedExitWaitsForNoHTTPRequest(t *testing.T) {
 	unfinished, err := net.Dial("tcp", l.Pooler.HTTP)
 	Must(t, err)
 	defer unfinished.Close()
-	_, err = io.WriteString(unfinished, "GET /metrics HTTP/1.1\r\n")
+	_, err = io.WriteString(unfinished, "GET /readyz HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 1\r\n\r\n") // The body never comes.
 	Must(t, err)
 	_, err = l.Pooler.Get(t.Context(), "/readyz") // The server has now accepted the earlier connection too.
 	Must(t, err)
