@@ -23,8 +23,9 @@ func NoRoomToListen(limit string) *Error {
 // ListenFailedAfterCommit ends a session whose LISTEN was refused with e when its transaction had committed. The code of e would tell
 // the application to repeat that transaction.
 func ListenFailedAfterCommit(e *Error) *Error {
+	const hint = "Do not repeat the transaction with the LISTEN. Any later request has not run. Reconnect, and run LISTEN on its own."
 	return &Error{Severity: SeverityFatal, Code: ObjectNotInPrerequisite, Message: "LISTEN failed after its transaction had committed: " + e.Message,
-		Detail: e.Detail, Hint: strings.TrimSpace("Do not repeat the transaction. Reconnect, and run LISTEN on its own. " + e.Hint)}
+		Detail: e.Detail, Hint: strings.TrimSpace(hint + " " + e.Hint)}
 }
 
 // NotificationsUnread ends a session that listens to channels and does not take what is sent to them.
