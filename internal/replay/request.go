@@ -71,7 +71,7 @@ func (c Client) Classify(p []byte, sentLen int, inTransaction bool) Request {
 	classified := c.summary(c.Reader.Read(p, c.Prepared, nil))
 	isPipeline := classified.Len > 0 && classified.Len < sentLen
 	switch {
-	case isPipeline && !c.staysInTransaction(p, sentLen):
+	case request.RedefinesAfterUse(p[:sentLen]), isPipeline && !c.staysInTransaction(p, sentLen):
 		classified.Kind = Opaque
 	case isPipeline && inTransaction:
 		classified.Kind = Write

@@ -62,7 +62,7 @@ func (w *CommitWatch) Sent(m Message, effect sqltext.Effect) {
 		return
 	}
 	switch m.Type {
-	case wire.MsgQuery, wire.MsgParse, wire.MsgBind, wire.MsgExecute, wire.MsgFunctionCall:
+	case wire.MsgQuery, wire.MsgParse, wire.MsgExecute, wire.MsgFunctionCall: // A Bind has its names in front of its long parameters.
 		if !m.IsWhole() {
 			w.mayCommit = true
 			return

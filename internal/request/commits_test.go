@@ -17,6 +17,19 @@ func feed(w CommitWatch, all ...pgproto3.FrontendMessage) CommitWatch {
 	return w
 }
 
+func TestBindThatArrivesInPieces(t *testing.T) {
+	whole := encode(bind("", ""))
+	for length := wire.HeaderSize; length < len(whole); length++ {
+		w := feed(CommitWatch{}, parse("", "SELECT"))
+		part, _ := First(whole[:length])
+		w.Sent(part, sqltext.Stays)
+		w = feed(w, execute(""))
+		if hasNames := length >= wire.HeaderSize+2; w.MayCommit() == hasNames {
+			t.Errorf("after %d bytes: %v", length, w.MayCommit())
+		}
+	}
+}
+
 // What is on its way in a transaction block, and whether it may commit it, or anything else.
 func TestUnansweredInABlock(t *testing.T) {
 	sync, flush := &pgproto3.Sync{}, &pgproto3.Flush{}
@@ -62,7 +75,7 @@ func TestUnansweredInABlock(t *testing.T) {
 			t.Errorf("%s: %v", c.what, got)
 		}
 	}
-	for _, m := range []pgproto3.FrontendMessage{query("SELECT 1"), parse("", "SELECT"), bind("", "s"), execute(""), &pgproto3.FunctionCall{}} {
+	for _, m := range []pgproto3.FrontendMessage{query("SELECT 1"), parse("", "SELECT"), execute(""), &pgproto3.FunctionCall{}} {
 		whole := encode(m)
 		part, _ := First(whole[:len(whole)-1])
 		var w CommitWatch

@@ -67,6 +67,30 @@ func CountParses(p []byte) (count int) {
 	return count
 }
 
+// RedefinesAfterUse reports whether p binds a statement of an earlier request, and then parses another under the same name. Once p has
+// been sent, that name no longer says what the Bind has run.
+func RedefinesAfterUse(p []byte) bool {
+	wasBoundFirst := map[string]bool{}
+	for whole := range wire.Messages(p) {
+		switch m, _ := First(whole.Whole); m.Type {
+		case wire.MsgBind:
+			bind, _ := m.Bind()
+			name := string(Significant(bind.Statement))
+			if _, isSeen := wasBoundFirst[name]; !isSeen {
+				wasBoundFirst[name] = true
+			}
+		case wire.MsgParse:
+			parse, _ := m.Parse()
+			name := string(Significant(parse.Name))
+			if wasBoundFirst[name] {
+				return true
+			}
+			wasBoundFirst[name] = false
+		}
+	}
+	return false
+}
+
 // ExecutesPortalOnce reports whether p is an Execute of the unnamed portal and a Sync, and nothing more. A Describe of that portal
 // may come first, and described says whether it does.
 func ExecutesPortalOnce(p []byte) (described, ok bool) {

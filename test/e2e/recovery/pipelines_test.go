@@ -90,3 +90,32 @@ func TestLossAfterAPipelinedBegin(t *testing.T) {
 		c.Terminate()
 	}
 }
+
+// When the session ends, the name of the unanswered COMMIT already stands for a SELECT.
+func TestKillOfACommitWhoseNameIsUsedAgain(t *testing.T) {
+	t.Parallel()
+	l := NewLab(t, "18")
+	l.SQL(resolveSchema, "GRANT ALL ON known TO PUBLIC")
+	_, err := l.Admin().Exec(t.Context(), "BEGIN; SELECT FROM known FOR UPDATE")
+	Must(t, err)
+	var clients []*Raw
+	for _, test := range []struct {
+		name  string
+		after []pgproto3.FrontendMessage
+	}{
+		{"", Script(Sync, Run("SELECT 1"), Sync)},
+		{"c", Script(Sync, CloseStatement("c"), Parse("c", "SELECT 1"), Sync)},
+		{"c", Script(CloseStatement("c"), Parse("c", "SELECT 1"), Sync)},
+	} {
+		c := MustLogin(t, l.Transaction())
+		c.Does(t, "BEGIN; INSERT INTO marks VALUES ('', 1)")
+		c.Says(t, "1 Z[T]", Parse(test.name, "COMMIT"), Sync)
+		Must(t, c.Send(Script(Bind("", test.name), Execute("", 0), test.after)...))
+		clients = append(clients, c)
+	}
+	l.Eventually(len(clients), "wait_event_type = 'Lock'")
+	l.Command("KILL transaction")
+	for i, c := range clients {
+		Should(t, c.Expect("E[08007] EOF"), "client", i)
+	}
+}
