@@ -101,7 +101,9 @@ func TestDriversLoseTheirServer(t *testing.T) {
 	g.SQL("SET ROLE "+AppUser, "CREATE TABLE locked (mark text)", "CREATE TABLE parents (n int PRIMARY KEY)", "INSERT INTO parents VALUES (1)",
 		"CREATE TABLE children (mark text, n int REFERENCES parents INITIALLY DEFERRED)", "RESET ROLE")
 	g.KnowsCatalog(MustLogin(t, g.Transaction()))
-	_, err := g.Admin().Exec(t.Context(), "BEGIN; LOCK locked; SELECT FROM parents FOR UPDATE")
+	locker := g.Admin()
+	defer pgcluster.HangUp(locker)
+	_, err := locker.Exec(t.Context(), "BEGIN; LOCK locked; SELECT FROM parents FOR UPDATE")
 	Must(t, err)
 
 	databases := []string{"transaction", "resolved"}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"fencepost/soak/rig/pgcluster"
 	. "fencepost/test/e2e"
 )
 
@@ -96,7 +97,9 @@ func TestKillOfACommitWhoseNameIsUsedAgain(t *testing.T) {
 	t.Parallel()
 	l := NewLab(t, "18")
 	l.SQL(resolveSchema, "GRANT ALL ON known TO PUBLIC")
-	_, err := l.Admin().Exec(t.Context(), "BEGIN; SELECT FROM known FOR UPDATE")
+	locker := l.Admin()
+	defer pgcluster.HangUp(locker)
+	_, err := locker.Exec(t.Context(), "BEGIN; SELECT FROM known FOR UPDATE")
 	Must(t, err)
 	var clients []*Raw
 	for _, test := range []struct {

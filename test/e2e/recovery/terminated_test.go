@@ -140,7 +140,7 @@ func TestTimedServerRestarts(t *testing.T) {
 		Must(t, stop())
 		Should(t, open.Hold(Conversation{Says("SELECT 1", "E[57P01] Z[E]"), Says("ROLLBACK", "C[ROLLBACK] Z[I]")}), name, "open")
 		Should(t, session.Expect(Administrator), name, "session")
-		endsWith(t, name+", running", running, "08007")
+		Should(t, running.Expect("E[57P01] Z[E]"), name, "running")
 		// A client between transactions waits until the server is back.
 		Must(t, stays.Send(Query("SELECT 'back'")))
 		Must(t, node.Start(t.Context()))

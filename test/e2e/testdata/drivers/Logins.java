@@ -16,6 +16,7 @@ class Logins {
       if (p.containsKey("sslkey")) { // the driver reads keys in DER form
         Path pem = Path.of(p.getProperty("sslkey")), der = Path.of(pem + ".pk8");
         Files.write(der, Base64.getMimeDecoder().decode(Files.readString(pem).replaceAll("-----.*-----", "")));
+        Files.setPosixFilePermissions(der, Files.getPosixFilePermissions(pem)); // The driver refuses a key that others can read.
         p.put("sslkey", der.toString());
       }
       try (Connection c = DriverManager.getConnection(url, p); Statement s = c.createStatement()) {
