@@ -19,6 +19,9 @@ var (
 // maxInstances is twice what a cluster may have.
 const maxInstances = 32
 
+// IsClusterEndpoint reports whether an address is one that Aurora moves between its instances.
+func IsClusterEndpoint(addr string) bool { return anyEndpoint.MatchString(addr) }
+
 // finds reports whether the instances behind cluster endpoints are hosts, too. Who lists anything else has chosen the hosts. Where hosts
 // have TLS settings of their own there are none for an instance.
 func (s *Settings) finds() bool {

@@ -170,6 +170,8 @@ func (s *switchover) checkpoint(ctx context.Context, conn *pgconn.PgConn, primar
 		return nil
 	}
 	s.say("running a checkpoint on %s, while writes continue", primary)
+	ctx, cancel := context.WithTimeout(ctx, orders.CheckpointLimit+consoleLimit)
+	defer cancel()
 	err := conn.Exec(ctx, "CHECKPOINT "+quoted(s.shard)).Close()
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
 		s.say("warning: writes will wait for the checkpoint too: %s", strings.TrimSuffix(e.Message+". "+e.Hint, ". "))

@@ -148,6 +148,9 @@ func resolve(ctx context.Context, cfg *config.Config, hosts []config.Host) (list
 	ctx, cancel := context.WithTimeout(ctx, cfg.Fencepost.ServerConnectTimeout)
 	defer cancel()
 	for _, h := range hosts {
+		if shard.IsClusterEndpoint(h.Addr) { // It leads to instances that are not listed.
+			continue
+		}
 		addresses, err := monitor.Resolve(ctx, dns.Default, h.Addr)
 		if err != nil {
 			addresses = []role.Host{role.Host(h.Addr)}

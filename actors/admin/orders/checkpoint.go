@@ -14,8 +14,8 @@ import (
 	"fencepost/internal/pgerr"
 )
 
-// checkpointLimit lets a switchover get away from a primary whose disk hangs.
-const checkpointLimit = 5 * time.Minute
+// CheckpointLimit lets a switchover get away from a primary whose disk hangs.
+const CheckpointLimit = 5 * time.Minute
 
 // Checkpoint is CHECKPOINT: the primary writes its dirty pages while clients still work, so that its shutdown is short.
 func (x *Command) Checkpoint(ref ask.ShardRef) error {
@@ -31,7 +31,7 @@ func (x *Command) Checkpoint(ref ask.ShardRef) error {
 		return pgerr.ConsoleError("shard " + ref.Name + " has no primary")
 	}
 
-	ctx, cancel := context.WithTimeout(x.ctx, checkpointLimit)
+	ctx, cancel := context.WithTimeout(x.ctx, CheckpointLimit)
 	defer cancel()
 	err := monitor.Checkpoint(ctx, login)
 	refusal, isRefused := errors.AsType[*pgconn.PgError](err)
@@ -41,7 +41,7 @@ func (x *Command) Checkpoint(ref ask.ShardRef) error {
 	case x.ctx.Err() != nil:
 		return context.Cause(x.ctx)
 	case ctx.Err() != nil:
-		return pgerr.ConsoleError(fmt.Sprintf("the checkpoint on %s has not finished within %v", login.Host, checkpointLimit))
+		return pgerr.ConsoleError(fmt.Sprintf("the checkpoint on %s has not finished within %v", login.Host, CheckpointLimit))
 	case isRefused && refusal.Code == pgerr.InsufficientPrivilege:
 		return pgerr.ConsoleError(fmt.Sprintf("the monitor's role %q may not run CHECKPOINT", login.User)).
 			WithHint("Grant it pg_checkpoint (PostgreSQL 15 or newer), or run CHECKPOINT on the primary yourself before a switchover.")

@@ -45,6 +45,6 @@ func (s *Sources) limitWait(m *Machine) {
 		return
 	}
 	w.isOver = true
-	m.emit(SourceChanged{Why: fmt.Sprintf("%s, but %s still takes writes, so they resume. Open transactions can fail when the switchover continues",
+	m.emit(SourceChanged{Why: fmt.Sprintf("%s, but %s still takes writes, so that no longer holds them. Open transactions can fail when the switchover continues",
 		s.ruling.says(), w.host), Warn: true})
 }

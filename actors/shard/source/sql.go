@@ -182,6 +182,7 @@ func repmgrAnswer(rows [][]string) (a Answer) {
 		m := member(conninfoAddr(row[0]), "")
 		if row[2] != "t" {
 			m.NoReads = "inactive"
+			a.NeverPromoted = append(a.NeverPromoted, m.Name)
 		} else if row[1] == "primary" {
 			primaries = append(primaries, m.Server)
 		}

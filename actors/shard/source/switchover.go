@@ -141,7 +141,7 @@ func lookUp(ctx context.Context, name string) []role.Host {
 
 // mayChoose reports whether Patroni could promote a member if no candidate is named. In synchronous mode it takes a synchronous standby.
 func (s *patroniState) mayChoose(m patroniMember) bool {
-	isSynchronous := func(m patroniMember) bool { return m.Role == "sync_standby" }
+	isSynchronous := func(m patroniMember) bool { return m.Role == "sync_standby" || m.Role == "quorum_standby" }
 	if m.Name == s.leader || m.isNeverPromoted() {
 		return false
 	}
@@ -171,7 +171,7 @@ func (s *Switchover) isLeader(ctx context.Context, endpoint string) bool {
 		return false
 	}
 	defer w.close()
-	_, err = w.call(ctx, http.MethodGet, "/leader", nil, nil)
+	_, err = w.call(ctx, http.MethodGet, "/primary", nil, nil) // The leader of a standby cluster would answer /leader too.
 	return err == nil && s.checkCluster(ctx, w) == nil
 }
 

@@ -67,3 +67,13 @@ func TestLongSmartShutdown(t *testing.T) {
 		expect(t, spec, want, a.Warnings(nil))
 	}
 }
+
+func TestPatroniChoosesASynchronousStandby(t *testing.T) {
+	t.Parallel()
+	for _, synchronous := range []string{"sync_standby", "quorum_standby"} {
+		state := &patroniState{leader: "a", members: []patroniMember{{Name: "b", Role: synchronous}, {Name: "c", Role: "replica"}}}
+		if !state.mayChoose(state.members[0]) || state.mayChoose(state.members[1]) {
+			t.Errorf("Patroni is not expected to choose the %s", synchronous)
+		}
+	}
+}

@@ -38,7 +38,7 @@ func startPatroni(t *testing.T, g *Group) *patroni {
 			case r.URL.Path == "/switchover":
 				p.asked <- i
 				(*p.answer.Load())(w, r)
-			case r.URL.Path == "/leader" && i > 0:
+			case r.URL.Path == "/primary" && i > 0:
 				w.WriteHeader(http.StatusServiceUnavailable)
 			case r.URL.Path == "/history":
 				fmt.Fprint(w, "[]")
