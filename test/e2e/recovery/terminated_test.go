@@ -151,19 +151,6 @@ func TestTimedServerRestarts(t *testing.T) {
 	}
 }
 
-// endsWith checks that a session ends with an error of one of these codes.
-func endsWith(t testing.TB, what string, c *Raw, codes string) {
-	t.Helper()
-	got, err := c.First("")
-	got = strings.TrimPrefix(got, "T ")
-	for code := range strings.FieldsSeq(codes) {
-		if got == "E["+code+"] EOF" || strings.HasPrefix(got, "N[") && strings.HasSuffix(got, "E["+code+"] EOF") {
-			return
-		}
-	}
-	t.Errorf("%s: the session ended with %q, %v; want one of %s", what, got, err, codes)
-}
-
 // Field case 8.06: a reload that changes nothing about the servers keeps every connection to them, and the clients.
 func TestReloadKeepsBackends(t *testing.T) {
 	t.Parallel()
