@@ -40,13 +40,17 @@ func (w *CommitWatch) NoteOutside(p []byte) {
 	if w.MayCommit() {
 		return
 	}
-	w.awaitsBegin = startsWithBegin(p)
+	w.awaitsBegin = isBeginAndMore(p)
 	w.mayCommit = !w.awaitsBegin
 }
 
-func startsWithBegin(p []byte) bool {
+// isBeginAndMore does not read the text of a Query that comes alone, because most requests are of that kind.
+func isBeginAndMore(p []byte) bool {
+	if len(p) == 0 || p[0] != wire.MsgQuery {
+		return false
+	}
 	m, hasHeader := First(p)
-	if !hasHeader || m.Type != wire.MsgQuery || !m.IsWhole() {
+	if !hasHeader || !m.IsWhole() || m.Len() == len(p) {
 		return false
 	}
 	kind, _, _ := sqltext.Bare(m.Body)
