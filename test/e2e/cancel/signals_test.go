@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"fencepost/soak/rig/pgcluster"
 	"fencepost/soak/rig/relay"
 	. "fencepost/test/e2e"
 )
@@ -273,6 +274,7 @@ func TestSignalsFollowOtherStatementsInAFullPool(t *testing.T) {
 
 func TestSignalsWithoutASideConnection(t *testing.T) {
 	t.Parallel()
+	pgcluster.NeedExactly(t, "13")
 	l := NewLab(t, "13")
 	caller, target := MustLogin(t, l.Transaction(), "options", "-c work_mem=5MB"), MustLogin(t, l.Transaction())
 	caller.Says(t, "E[42883] Z[I]", Query(fmt.Sprintf("SELECT pg_terminate_backend(%d, 1)", target.PID))) // It came with version 14.

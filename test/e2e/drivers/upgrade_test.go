@@ -1,6 +1,7 @@
 package drivers
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"regexp"
@@ -106,7 +107,8 @@ func TestDriversFollowALogicalUpgrade(t *testing.T) {
 		}
 		found := next.Value(fmt.Sprintf("SELECT count(*)::text FROM orders WHERE driver = '%s' AND ticket IN (%s)", s.driver, strings.Join(tickets, ",")))
 		Same(t, "acknowledged orders of "+s.driver, Atoi(t, found), len(tickets))
-		Same(t, "the server's version for "+s.driver, next.Value("SELECT version::text FROM orders WHERE ticket = "+tickets[len(tickets)-1]), "18")
+		lastVersion := next.Value("SELECT version::text FROM orders WHERE ticket = " + tickets[len(tickets)-1])
+		Same(t, "the server's version for "+s.driver, lastVersion, cmp.Or(pgcluster.Override(), "18"))
 	}
 	Same(t, "repeated tickets", next.Value("SELECT (count(*) - count(DISTINCT ticket))::text FROM orders"), "0")
 	Same(t, "the unused sequence", next.Value(`SELECT nextval('"Not yet used"')::text`), "500")

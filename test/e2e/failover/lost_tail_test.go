@@ -41,6 +41,7 @@ func TestLostTailIsTold(t *testing.T) {
 	t.Parallel()
 	g := NewGroup(t, Front{Standbys: 1})
 	old, heir := g.Node, g.Nodes[1]
+	g.SQL("CHECKPOINT") // The first probe may have seen WAL that is not flushed yet, and that must arrive too.
 	g.Detach(heir)
 	whole := time.Now()
 	g.Seen(old)
