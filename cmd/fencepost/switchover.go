@@ -203,7 +203,7 @@ func (s *switchover) pause(ctx context.Context, conn *pgconn.PgConn, request *so
 		select {
 		case text := <-s.notices:
 			if s.say("%s", text); request != nil {
-				s.say("asking Patroni to switch over")
+				s.say("asking Patroni to switch over; it will go on even if you interrupt this command")
 				outlook = mayStillSwitch
 				guard.Go(func(p *guard.Panic) { answered <- p }, func() { answered <- request.Ask(ctx) }) // ends with ctx
 			}
