@@ -89,6 +89,7 @@ func TestResolveKeepsTheRowsOfAnUnseenRule(t *testing.T) {
 // set_user refuses a transaction block, and from then on refuses set_config().
 func TestResolveWithSetUser(t *testing.T) {
 	t.Parallel()
+	pgcluster.NeedExactly(t, "15") // Only the system's version has the extension.
 	options := ServerOptions("15")
 	options.Conf["shared_preload_libraries"] = "set_user"
 	node := pgcluster.New(t, options).Primary()
