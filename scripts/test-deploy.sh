@@ -22,6 +22,10 @@ setting() { render -s templates/settings.yaml "${@:2}" | sed -n "s/^ *$1 = //p";
 [ "$(setting max_lag_time --set-string 'shard=max_lag_time = "0s"')" = '"0s"' ]
 [ "$(setting tcp_keepcnt --set-string 'fencepost=tcp_keepcnt = 9')" = 9 ]
 [ "$(setting quick_pool_size --set-string 'fencepost=tcp_keepcnt = 9')" = 2 ]
+render --set persistence.whenDeleted=null | diff $manifests -
+render --set persistence.whenDeleted=Delete >$lab/with-deleted-volumes.yaml
+grep -q 'persistentVolumeClaimRetentionPolicy: {whenDeleted: Delete' $lab/with-deleted-volumes.yaml
+! render --set persistence.whenDeleted=delete &>/dev/null || fail "a misspelt whenDeleted keeps the volumes"
 pods() { render -s templates/members.yaml "$@" | sed -n '/^  template:/,$p'; }
 limited='fleet=fleet_max_db_connections = 90'
 for kind in StatefulSet Deployment; do

@@ -314,6 +314,8 @@ func (l *Lane) whyLate(hp *hostPool, t Target, waited time.Duration) *pgerr.Erro
 		return pgerr.Paused(l.key.Database, waited)
 	case hp == l.unplaced && t == Standby:
 		return pgerr.NoStandby(l.spec.Shard.Name, v.NoReads.Tell(l.loop.Now()))
+	case hp == l.unplaced && v.FindsAnotherCluster:
+		return pgerr.InAnotherCluster(l.spec.Shard.Name, l.loop.Now().Sub(v.Since), v.State.String(), v.Explanation.Tell(l.loop.Now()), v.Hint)
 	case hp == l.unplaced, l.place.Refuses(t):
 		return pgerr.NoPrimary(l.spec.Shard.Name, l.loop.Now().Sub(v.Since), v.State.String(), v.Explanation.Tell(l.loop.Now()), v.Hint)
 	case m.Failing() && hp.refusal != nil:

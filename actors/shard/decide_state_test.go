@@ -3,6 +3,7 @@ package shard_test
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -85,6 +86,34 @@ func TestShardForeignHost(t *testing.T) {
 		if h := p.shard.View().Hint; !strings.Contains(h, "system_identifier") || strings.Contains(h, "FORGET") {
 			t.Errorf("hint %q", h)
 		}
+	})
+}
+
+// A database that was made anew is named as the cause, also if the members still repeat the addresses of the former one.
+func TestShardThatFindsAnotherCluster(t *testing.T) {
+	foreign := func(o role.Observation) role.Observation {
+		o.SystemID = 99
+		return o
+	}
+	s := settings(hostA, hostB)
+	s.StateFile = filepath.Join(t.TempDir(), "state.json")
+	inPlace(t, s, func(p *place) {
+		blamesCluster := func(want bool) {
+			t.Helper()
+			hint := p.shard.View().Hint
+			if strings.HasPrefix(hint, "The servers belong to another cluster than before") != want || !strings.Contains(hint, "FORGET main") {
+				t.Errorf("hint %q", hint)
+			}
+		}
+		p.healthy()
+		p.reopen()
+		p.probed(foreign(primary(hostA, 1)), foreign(standby(hostB)))
+		blamesCluster(true)
+		p.claims(hostC, 2)
+		blamesCluster(true)
+		p.pass(time.Second)
+		p.probed(standby(hostB)) // The former cluster still exists, so one address may only lead astray.
+		blamesCluster(false)
 	})
 }
 

@@ -75,6 +75,9 @@ func (e explainer) hint(rows []election.HostRow) string {
 	case e.election.MissedCutover():
 		return fmt.Sprintf("This member was absent when its fleet moved to another cluster. Give it the hosts and system_identifier of the other "+
 			"members, and RELOAD. If writes still wait then, run FORGET %s on the admin console.", e.shard)
+	case e.election.FindsAnotherCluster():
+		return "The servers belong to another cluster than before. If the database was made anew or upgraded on purpose, run FORGET " + e.shard +
+			" on the admin console. Otherwise check that hosts leads to the right servers."
 	case e.election.Outnumbered():
 		return "Hosts of the shard belong to different clusters. Set system_identifier to that of the right cluster, and RELOAD. " +
 			"Or take the wrong hosts out, RELOAD, and run FORGET " + e.shard + " on the admin console."

@@ -80,6 +80,8 @@ type View struct {
 	Candidates []string
 	// Hint is what an operator can do about it, "" if nothing but wait: FORGET where the floor stands in the way.
 	Hint string
+	// FindsAnotherCluster says that there is no primary because the hosts lead to another cluster than before.
+	FindsAnotherCluster bool
 }
 
 // Balance is how reads are spread over standbys (standby_balance).

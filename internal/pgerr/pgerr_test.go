@@ -72,6 +72,8 @@ func table() []row {
 		{"ServerLost", ServerLost(false), f, "08006", "server conn crashed?", false},
 		{"NoPrimary", NoPrimary("main", time.Minute, "failover", "a: in recovery", ""), e, "57P03",
 			`no primary has been known for shard "main" for 1m0s (failover)`, false},
+		{"InAnotherCluster", InAnotherCluster("main", time.Minute, "failover", "a: foreign", ""), e, "57P03",
+			`the servers belong to another cluster than before, so no primary has been known for shard "main" for 1m0s (failover)`, false},
 		{"NoStandby", NoStandby("main", "a: lags"), e, "57P03", `no standby of shard "main" is available for reads`, false},
 		{"PrimarySilent", PrimarySilent("a", time.Second, time.Minute), e, "57P03", "the primary does not answer", false},
 		{"FenceUnanswered", FenceUnanswered(time.Second), e, "08006", "the server did not confirm that it is the primary", false},

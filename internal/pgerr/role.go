@@ -18,6 +18,14 @@ func NoPrimary(shard string, since time.Duration, state, explanation, hint strin
 		Hint:    "Nothing was sent, so it is safe to retry. " + hint}
 }
 
+// InAnotherCluster is NoPrimary for a shard whose servers all have another system identifier than the known one. The cause is in
+// the message, because many applications log nothing else.
+func InAnotherCluster(shard string, since time.Duration, state, explanation, hint string) *Error {
+	e := NoPrimary(shard, since, state, explanation, hint)
+	e.Message = "the servers belong to another cluster than before, so " + e.Message
+	return e
+}
+
 // NoStandby is for a read with target standby while no standby of its shard serves reads. explanation is what each host
 // said.
 func NoStandby(shard, explanation string) *Error {

@@ -28,6 +28,9 @@ func (d shardDiagnosis) noPrimary() {
 		f.Headline = "Shard " + d.Name + " cannot use its primary"
 		conjunction = ", because "
 	}
+	if d.View.FindsAnotherCluster {
+		f.Headline += ", because its servers belong to another cluster than before"
+	}
 	hasCause := d.blameProbe(f, conjunction)
 	d.quoteProbes(f)
 	switch running := d.runningCandidate(); {

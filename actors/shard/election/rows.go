@@ -129,3 +129,12 @@ func (m *Machine) BehindFloor() bool {
 			(h.foreign || last.Timeline < m.bar() || h.overtaken(m.now) || m.lineage.cloned(h))
 	})
 }
+
+// FindsAnotherCluster reports whether a host of another cluster is writable, and nothing shows that the known cluster still exists.
+// That is how a database looks that was made anew. An identifier from the settings may never have been right, so it does not count.
+func (m *Machine) FindsAnotherCluster() bool {
+	isOfKnownCluster := func(h *host) bool { return !h.foreign && !h.rec.Last().Asked.IsZero() }
+	fleetHasPrimary := m.seats.rules(m.now, m.cfg.SeatTTL())
+	mayStillExist := fleetHasPrimary || slices.ContainsFunc(m.hosts, isOfKnownCluster)
+	return m.cfg.SystemID == 0 && m.BehindFloor() && !mayStillExist
+}

@@ -70,6 +70,8 @@ persistence:
   enabled: true
   storageClass: ""
   size: 1Gi
+  # With Delete, helm uninstall deletes the volumes. Those that are retained make a later release refuse a database that was made anew.
+  whenDeleted: Retain
 
 ipv6: false # the pods' addresses are IPv6
 serviceType: ClusterIP

@@ -216,7 +216,8 @@ func TestUpgradedCluster(t *testing.T) {
 	Lead(at, next.Node.Addr())
 	g.Notes(at.Addr(), "role=foreign", "note=system identifier")
 	suggestsForget(g)
-	withShortWait(g, func() { g.NoPrimary(forgetHint, at.Addr()) })
+	withShortWait(g, func() { g.NoPrimary("the servers belong to another cluster than before, so ", forgetHint, at.Addr()) })
+	LeadsWith(t, g.Pooler.Fencepost, "Shard main has no primary, because its servers belong to another cluster than before")
 	forget(g, "1")
 	g.Node = next.Node
 	g.Writes(next.Node)

@@ -89,6 +89,12 @@ spec:
   {{- if or (eq $kind "Deployment") (not .Values.persistence.enabled) }}
         - {name: state, emptyDir: {}}
   {{- else }}
+  {{- $whenDeleted := .Values.persistence.whenDeleted | default "Retain" }}
+  {{- if eq $whenDeleted "Delete" }}
+  persistentVolumeClaimRetentionPolicy: {whenDeleted: Delete, whenScaled: Retain}
+  {{- else if ne $whenDeleted "Retain" }}
+    {{- fail "persistence.whenDeleted must be Retain or Delete" }}
+  {{- end }}
   volumeClaimTemplates:
     - metadata: {name: state}
       spec:
