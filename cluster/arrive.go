@@ -178,7 +178,7 @@ func (f *fleet) announce() {
 	if f.link != nil {
 		f.link.announce()
 		if m := f.roster.byBoot[f.cfg.Boot]; m != nil {
-			m.meta = f.meta
+			m.setMeta(time.Now(), f.meta)
 		}
 	}
 }

@@ -335,6 +335,7 @@ func (f *fleet) tick(ctx actor.Context, now time.Time, msg *tick) {
 	for _, m := range f.roster.others() {
 		f.compareSettings(m)
 	}
+	f.noteRollout(now)
 	for _, problem := range f.roster.twins(now) {
 		f.journal.note(zerolog.ErrorLevel, problem, "")
 	}

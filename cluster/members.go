@@ -57,6 +57,8 @@ type member struct {
 
 	absences     []time.Time // when it has lately fallen silent
 	hasSuccessor bool        // a later run of its name has arrived
+	arrived      time.Time   // when this member first saw it
+	drainBegan   time.Time   // when this member first saw it draining
 }
 
 // How long, and how many, members that are gone are remembered: to join them again, and for people.
@@ -89,7 +91,7 @@ func (r *roster) seen(now time.Time, n node, m meta) (_ *member, fresh bool) {
 	}
 	if old == nil {
 		r.noteRestart(now, m.Member)
-		old = &member{state: Dead, streams: make(chan struct{}, messagesAtOnce)}
+		old = &member{state: Dead, arrived: now, streams: make(chan struct{}, messagesAtOnce)}
 		r.byName[n.name] = old
 	}
 	fresh = old.state != Alive
@@ -97,7 +99,8 @@ func (r *roster) seen(now time.Time, n node, m meta) (_ *member, fresh bool) {
 		old.since, old.farewell = now, false
 		r.vacancies = max(0, r.vacancies-1)
 	}
-	old.meta, old.node, old.state, old.heard = m, n, Alive, now
+	old.setMeta(now, m)
+	old.node, old.state, old.heard = n, Alive, now
 	r.byBoot[m.Boot] = old
 	for _, other := range r.sorted() { // an earlier run of the same process
 		if other != old && other.state != Alive && other.Member == m.Member && other.node.addr == n.addr {

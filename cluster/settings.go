@@ -195,6 +195,7 @@ func (f *fleet) findDifferences() {
 		members = nil
 	}
 	f.differences = drift.Compare(time.Now(), members, f.differences)
+	f.noteRollout(time.Now())
 }
 
 // differencesFamily counts those that have outlasted a rolling change.
@@ -211,7 +212,7 @@ func (f *fleet) differencesFamily() metrics.Family {
 	}
 	return metrics.Family{
 		Name: "fleet_differing_settings", Type: metrics.Gauge, Labels: []string{"risk"},
-		Help:    "Settings that have differed between members for 30 seconds: those that decide where writes go (data), and the rest (behaviour).",
+		Help:    "Settings that have differed between members for 30 seconds, apart from a rolling restart that is under way: those that decide where writes go (data), and the rest (behaviour).",
 		Samples: []metrics.Sample{{Labels: []string{"data"}, Value: risky}, {Labels: []string{"behaviour"}, Value: other}},
 	}
 }

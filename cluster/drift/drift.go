@@ -27,8 +27,8 @@ type Difference struct {
 	Values []Value
 	// Since is when the difference appeared, or when a member last changed its value.
 	Since time.Time
-	// IsImplied is set if the members that have the entry agree, and differ only from the wildcard of the others.
-	IsImplied bool
+	// RollsUntil is until when the replacement of a member counts as a rollout of this change. It is zero if none was replaced.
+	RollsUntil time.Time
 }
 
 // Value is what some members have.
@@ -78,18 +78,19 @@ func (d Difference) RisksData() bool {
 	return slices.Contains([]string{"on_promotion", "on_two_writers", "hosts", "system_identifier", "isolated", "source_policy", "shard", "dbname"}, d.Setting())
 }
 
-// HasSettled reports whether the difference has outlasted Grace.
-func (d Difference) HasSettled(now time.Time) bool { return now.Sub(d.Since) >= Grace }
+// HasSettled reports whether the difference has outlasted Grace, and any rollout.
+func (d Difference) HasSettled(now time.Time) bool {
+	return now.Sub(d.Since) >= Grace && !now.Before(d.RollsUntil)
+}
 
 // Compare returns the differences, sorted by key. earlier is its last result.
 func Compare(now time.Time, members []Member, earlier []Difference) (found []Difference) {
-	written := tabulate(members)
 	byKey := tabulate(expandWildcards(members))
 	for _, key := range slices.Sorted(maps.Keys(byKey)) {
 		if len(byKey[key]) < 2 {
 			continue
 		}
-		d := Difference{Key: key, Since: now, IsImplied: len(written[key]) < 2}
+		d := Difference{Key: key, Since: now}
 		for _, text := range slices.Sorted(maps.Keys(byKey[key])) {
 			d.Values = append(d.Values, Value{Text: text, Members: byKey[key][text]})
 		}
@@ -97,6 +98,7 @@ func Compare(now time.Time, members []Member, earlier []Difference) (found []Dif
 		i, isOld := slices.BinarySearchFunc(earlier, key, func(e Difference, key string) int { return cmp.Compare(e.Key, key) })
 		if isOld && !d.hasMovedFrom(earlier[i]) {
 			d.Since = earlier[i].Since
+			d.RollsUntil = earlier[i].RollsUntil
 		}
 		found = append(found, d)
 	}

@@ -93,6 +93,8 @@ func TestRoutineIsOnlyANotice(t *testing.T) {
 	s.At = s.At.Add(drift.Grace)
 	has(t, headlinesOf(s), "warning: The members' settings differ: reads")
 	s.Fleet.Differences = append(s.Fleet.Differences, drift.Difference{Key: "shards.main.on_promotion", Values: values, Since: s.At})
+	has(t, headlinesOf(s), "warning: The members' settings differ: reads")
+	s.At = s.At.Add(drift.Grace)
 	has(t, headlinesOf(s), `warning: The members' settings differ: shards.main.on_promotion is "follow" on m02, but "hold" on m01 and m03`)
 }
 

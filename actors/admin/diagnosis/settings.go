@@ -28,7 +28,9 @@ func (all *findings) checkSettings(d *cluster.Description, now time.Time) {
 	if len(differences) == 0 {
 		return
 	}
-	slices.SortStableFunc(differences, func(a, b drift.Difference) int { return cmp.Compare(weigh(a, now), weigh(b, now)) })
+	slices.SortStableFunc(differences, func(a, b drift.Difference) int {
+		return cmp.Or(cmp.Compare(weigh(a, now), weigh(b, now)), cmp.Compare(weighOnceSettled(a), weighOnceSettled(b)))
+	})
 	first := differences[0]
 	f := all.add(weigh(first, now), AboutFleet, "", "The members' settings differ: "+tellDifference(first))
 	f.isSeenByAll = true
@@ -44,7 +46,8 @@ func (all *findings) checkSettings(d *cluster.Description, now time.Time) {
 		f.fact("They differ in %s.", prose.Count(more, "more setting"))
 	}
 	if f.Urgency == Planned {
-		f.fact("Unless a change is being rolled out, make the members agree. This note becomes a warning after %s.", prose.Duration(drift.Grace))
+		f.fact("Unless a change is being rolled out, make the members agree. This note becomes a warning after %s, or when a rolling restart "+
+			"has stopped making progress.", prose.Duration(drift.Grace))
 		return
 	}
 	f.step("Decide which value is meant. Put it in the settings file of each member that has another, and run RELOAD there. " +
@@ -55,13 +58,15 @@ func (all *findings) checkSettings(d *cluster.Description, now time.Time) {
 }
 
 func weigh(d drift.Difference, now time.Time) Urgency {
-	switch {
-	case d.IsImplied && !d.HasSettled(now): // A new entry reaches one member after another.
+	if !d.HasSettled(now) {
 		return Planned
-	case d.RisksData(): // A failover does not wait for the end of a rolling change.
+	}
+	return weighOnceSettled(d)
+}
+
+func weighOnceSettled(d drift.Difference) Urgency {
+	if d.RisksData() {
 		return Unsafe
-	case !d.HasSettled(now):
-		return Planned
 	}
 	return Degraded
 }
