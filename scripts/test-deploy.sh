@@ -26,6 +26,8 @@ render --set persistence.whenDeleted=null | diff $manifests -
 render --set persistence.whenDeleted=Delete >$lab/with-deleted-volumes.yaml
 grep -q 'persistentVolumeClaimRetentionPolicy: {whenDeleted: Delete' $lab/with-deleted-volumes.yaml
 ! render --set persistence.whenDeleted=delete &>/dev/null || fail "a misspelt whenDeleted keeps the volumes"
+[ "$(setting unix_socket_dir)" = '' ] # The default is /tmp.
+[ "$(setting unix_socket_dir --set-string 'fencepost=unix_socket_dir = ""')" = '""' ]
 pods() { render -s templates/members.yaml "$@" | sed -n '/^  template:/,$p'; }
 limited='fleet=fleet_max_db_connections = 90'
 for kind in StatefulSet Deployment; do
@@ -79,6 +81,8 @@ fleet() { # SETTINGS ADMIN
 	local pids=()
 	for n in 0 1 2; do
 		sed "s#/secrets/#$lab&#; s#/var/lib/fencepost/#$lab/$2-$n-#" "$1" >$lab/$n.toml
+		mkdir -p $lab/tmp$n # Each pod has a /tmp of its own.
+		grep -q ^unix_socket_dir $lab/$n.toml || sed -i "/^\[fencepost\]/a unix_socket_dir = '$lab/tmp$n'" $lab/$n.toml
 		MEMBER=member-$n POD_NAME=fencepost-$n FLEET_BIND=10.1.0.1$n:7946 ip netns exec pod$n bin/fencepost serve $lab/$n.toml 2>>$lab/log &
 		pids+=($!)
 	done

@@ -28,7 +28,6 @@ data:
   fencepost.toml: |
     [fencepost]
     listen_addr = "*"
-    unix_socket_dir = ""
     admin_http = "0.0.0.0:6433"
     drain_grace = "10s"
     drain_linger = "150s"
@@ -104,7 +103,7 @@ spec:
     metadata:
       labels: {"app.kubernetes.io/instance":"fencepost","app.kubernetes.io/name":"fencepost"}
       annotations:
-        checksum/settings: 7426a0dd45f33183bf386380b76789e1ba1c4ae446f4c2f77a533b66adb13896
+        checksum/settings: 855ee153daf0c5269c7c48bd7a903fe11320526e9a4ecb832876e67f66cd4c1e
     spec:
       # SIGTERM starts the drain; drain_grace does the work of a preStop hook.
       terminationGracePeriodSeconds: 230

@@ -72,7 +72,6 @@
 {{- define "fencepost.settings" -}}
 [fencepost]
 listen_addr = "*"
-unix_socket_dir = ""
 admin_http = "{{ ternary "[::]" "0.0.0.0" .Values.ipv6 }}:6433"
 drain_grace = "{{ .Values.drain.graceSeconds }}s"
 {{- with .Values.drain.lingerSeconds }}
