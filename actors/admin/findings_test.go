@@ -131,7 +131,7 @@ func TestTwoPrimariesAreCompared(t *testing.T) {
 			s.row.View.Hint = "Run FORGET or ACCEPT."
 		})
 		has(t, fetch(p, "/", "text/html"), "without your choice", "!manager reports", "!most standbys", "an unknown amount", "!committed no write", "!needs an operator",
-			"<code>FORGET main;</code>", "<code>ACCEPT main;</code>", "<code>psql -h")
+			"<code>FORGET main;</code>", "<code>ACCEPT main;</code>", "<code>fencepost console -d")
 		p.shards[0].set(func(s *fakeShard) {
 			old := &s.row.Hosts[0].Last
 			old.LSN = 1900

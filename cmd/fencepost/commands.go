@@ -38,7 +38,7 @@ Messages cite guides as docs/NAME.md. The packages install them in
 	}
 	c.AddCommand(serveCommand(), checkCommand(), exampleCommand(), importCommand(), pgbouncerCommand(), switchoverCommand(), verifierCommand(), versionCommand())
 	c.AddCommand(extraCommands()...)
-	c.AddCommand(topCommand(), explainCommand(), soakCommand())
+	c.AddCommand(topCommand(), explainCommand(), sendCommand(), soakCommand())
 	c.AddCommand(initCommand(), healthcheckCommand(), reloadCommand())
 	c.AddCommand(taggedCommands...)
 	c.SetVersionTemplate("Fencepost {{.Version}}\n")

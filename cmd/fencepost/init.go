@@ -250,7 +250,7 @@ func (a *answers) write(path string, out io.Writer) error {
   fencepost check --connect %[2]s
   %[3]s
   psql -h %[4]s -p %[5]d -U %[6]s postgres
-  psql -h %[4]s -p %[5]d -U %[1]s fencepost -c 'SHOW SHARDS'
+  fencepost console 'SHOW SHARDS' %[2]s
 `, a.admin, all[0].path, start, strings.Replace(all[0].listen, "*", "127.0.0.1", 1), a.port, a.user)
 	return nil
 }

@@ -18,6 +18,7 @@ import (
 
 	"fencepost/cmd/fencepost/top"
 	"fencepost/internal/config"
+	"fencepost/internal/safetext"
 )
 
 const consoleHelp = `
@@ -70,6 +71,24 @@ are waiting, and what to do. Without a name it explains every shard.` + consoleH
 	})
 }
 
+func sendCommand() *cobra.Command {
+	return consoleCommand(&cobra.Command{
+		Use:   "console COMMAND",
+		Short: "Send one command to the admin console",
+		Long: `Send one command to the admin console, and print its answer. Put the command in
+quotes. The exit status is 1 if it fails. Ctrl-C cancels a command that waits.
+
+  fencepost console 'SHOW POOLS'
+  fencepost console 'FORGET main'
+  fencepost console 'SHOW HELP'` + consoleHelp,
+		Args: cobra.ExactArgs(1),
+	}, func(c *cobra.Command, console *top.Console, args []string) error {
+		ctx, stop := signal.NotifyContext(c.Context(), syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
+		defer stop()
+		return console.Send(ctx, c.OutOrStdout(), c.ErrOrStderr(), args[0])
+	})
+}
+
 // consoleCommand gives a command its flags and its session.
 func consoleCommand(c *cobra.Command, run func(*cobra.Command, *top.Console, []string) error) *cobra.Command {
 	return loginCommand(c, top.Connect, func(c *cobra.Command, console *top.Console, args []string) error {
@@ -108,7 +127,7 @@ func loginCommand[S any](c *cobra.Command, connect func(context.Context, *pgconn
 			if err == nil {
 				return run(c, console, args)
 			}
-			failures = errors.Join(failures, err)
+			failures = errors.Join(failures, errors.New(safetext.Lines(err.Error())))
 			lastFailure = err
 		}
 		return errors.Join(adviseOnLogin(origin, lastFailure), failures, mistakes)

@@ -3,6 +3,7 @@ package diagnosis
 import (
 	"cmp"
 	"fmt"
+	"strings"
 
 	"fencepost/actors/admin/survey"
 )
@@ -47,11 +48,12 @@ func (all *findings) checkProcess(s *survey.Survey) {
 	}
 }
 
-// howToReachConsole gives the psql command. It names none of admin_users, because the status page may need no password.
+// howToReachConsole gives a command that needs no psql, which the image lacks. The command has the address, because the default
+// settings file may be that of another process. It names none of admin_users, because the status page may need no password.
 func howToReachConsole(c survey.Console, whichAndWhere string) string {
-	opening := "To open " + whichAndWhere
-	if c.SocketDir != "" {
-		return fmt.Sprintf("%s, as the system user that runs Fencepost: psql -h %s -p %d -U fencepost fencepost", opening, c.SocketDir, c.Port)
+	const advice = "To send a COMMAND to %s, %s: fencepost console -d 'host=%s port=%d user=%s' 'COMMAND'"
+	if strings.HasPrefix(c.SocketDir, "/") { // The command cannot reach an abstract socket.
+		return fmt.Sprintf(advice, whichAndWhere, "as the system user that runs Fencepost", c.SocketDir, c.Port, "fencepost")
 	}
-	return fmt.Sprintf("%s, with a USER from admin_users: psql -h %s -p %d -U USER fencepost", opening, cmp.Or(c.Host, "localhost"), c.Port)
+	return fmt.Sprintf(advice, whichAndWhere, "with a USER from admin_users", cmp.Or(c.Host, "localhost"), c.Port, "USER")
 }

@@ -138,8 +138,8 @@ func (all *findings) checkJoining(d *cluster.Description) {
 
 const (
 	outsiderKind      = "outsider with another "
-	consoleOfOutsider = "To open the admin console of a process that cannot join, connect with psql to the database fencepost on its own machine, " +
-		"not through a load balancer."
+	consoleOfOutsider = "To send a COMMAND to the admin console of a process that cannot join, run this on its own machine, with -c if its " +
+		"settings file is not the default one: fencepost console 'COMMAND'"
 )
 
 // blameFewer points the headline and the step at the smaller side, which is the one to repair. It reports whether it knows that side.

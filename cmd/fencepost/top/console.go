@@ -1,4 +1,4 @@
-// Package top is the console in a terminal: fencepost top and fencepost explain. It knows a process by its console alone.
+// Package top is the console in a terminal: fencepost top, explain and console. It knows a process by its console alone.
 package top
 
 import (
@@ -27,6 +27,8 @@ type Console struct {
 	config  *pgconn.Config
 	conn    *pgconn.PgConn
 	notices []string // of the last request
+
+	onNotice func(*pgconn.Notice)
 }
 
 // Connect logs in to the console of the process that config names, which it then owns.
@@ -36,7 +38,8 @@ func Connect(ctx context.Context, config *pgconn.Config) (*Console, error) {
 		return &pgconn.CancelRequestContextWatcherHandler{Conn: c, DeadlineDelay: 2 * time.Second}
 	}
 	c := &Console{config: config}
-	config.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) { c.notices = append(c.notices, n.Message) }
+	c.onNotice = func(n *pgconn.Notice) { c.notices = append(c.notices, n.Message) }
+	config.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) { c.onNotice(n) }
 	_, err := c.show(ctx, "SHOW VERSION")
 	return c, err
 }

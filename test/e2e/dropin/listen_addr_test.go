@@ -106,6 +106,6 @@ func TestConsoleBesideASkippedAddress(t *testing.T) {
 	Await(t, "the hint for a shard without a primary names the address", func() bool {
 		out, err := exec.Command("nsenter", "--net", "--target", fmt.Sprint(p.Process.Pid), b.Program, "explain", "-c", b.Dir+"/fencepost.toml").CombinedOutput()
 		Must(t, err, string(out))
-		return strings.Contains(string(out), "psql -h 127.0.0.2 ")
+		return strings.Contains(string(out), "host=127.0.0.2 ")
 	})
 }
