@@ -35,6 +35,8 @@ type Description struct {
 	Twins []string
 	// Crashes are those that this member has witnessed, the oldest first.
 	Crashes []Crash
+	// JoinsByName says that join has a DNS name.
+	JoinsByName bool
 }
 
 // MemberRow is one run of one process.
@@ -165,7 +167,7 @@ func (f *fleet) describe(now time.Time) *Description {
 		Name: f.cfg.Name, Ready: f.ready, Joined: f.joined, Open: f.link != nil, Size: f.cfg.Size, Alive: f.roster.alive(),
 		Keys: len(f.keys.GetKeys()), Members: f.memberRows(now), Problems: f.journal.rows(),
 		Differences: f.differences, Obstacles: f.journal.obstacles.current(now), Twins: f.roster.twins(now),
-		Crashes: f.roster.crashes(),
+		Crashes: f.roster.crashes(), JoinsByName: f.cfg.joinsByName(),
 	}
 	for _, m := range f.roster.others() {
 		if f.roster.hasEndedUnnoticed(m) {

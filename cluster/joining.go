@@ -16,6 +16,18 @@ import (
 // relookup is the time between two rounds in which the names of the settings are looked up.
 const relookup = 10 * time.Second
 
+// NamesSettleIn is how long a new member may need to find the others by a name. CoreDNS caches an answer for 30 seconds, also one from
+// before the members existed. The next round follows within relookup, which jitters.
+const NamesSettleIn = 30*time.Second + relookup + 5*time.Second
+
+// joinsByName reports whether finding the others depends on DNS.
+func (c *Config) joinsByName() bool {
+	return slices.ContainsFunc(c.Join, func(entry string) bool {
+		_, err := netip.ParseAddrPort(entry)
+		return err != nil
+	})
+}
+
 // joinAgain begins a round of attempts to join who is not known to be alive: often at first, then every relookup, and in between those who
 // were missing. memberlist itself never gets over a partition that was long enough for both sides to forget each other.
 func (f *fleet) joinAgain(now time.Time) {

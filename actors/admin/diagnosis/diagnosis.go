@@ -80,6 +80,7 @@ func checkMember(s *survey.Survey, others []member) findings {
 	found.compareLogins(s, others)
 	found.shareServerLimits(s.Fleet)
 	found.excuseStart(s)
+	found.excuseCachedNames(s.Fleet, s.At)
 	found.blameSettings(s.Fleet, others)
 	found.blameStandbys()
 	found.compareLoad(s, others)

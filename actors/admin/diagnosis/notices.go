@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"fencepost/actors/admin/prose"
 	"fencepost/actors/admin/survey"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/story"
@@ -145,7 +146,28 @@ func (all *findings) excuseStart(s *survey.Survey) {
 
 func isStarting(d *cluster.Description, now time.Time) bool {
 	isOpening := !d.Ready && ownName(d) == ""
-	return isOpening || slices.ContainsFunc(d.Members, func(m cluster.MemberRow) bool { return m.Self && now.Sub(m.Since) < startTakes })
+	return isOpening || isYoungerThan(d, startTakes, now)
+}
+
+func isYoungerThan(d *cluster.Description, age time.Duration, now time.Time) bool {
+	return slices.ContainsFunc(d.Members, func(m cluster.MemberRow) bool { return m.Self && now.Sub(m.Since) < age })
+}
+
+// excuseCachedNames replaces the finding about missing members while DNS may still give an answer from before they started. That is
+// "no such name", only some addresses, or those of former pods. The findings of the shards keep the caution of a member that is cut off.
+func (all *findings) excuseCachedNames(d *cluster.Description, now time.Time) {
+	i := slices.IndexFunc(*all, isAboutMissing)
+	if i < 0 || !d.JoinsByName || !isYoungerThan(d, cluster.NamesSettleIn, now) {
+		return
+	}
+	hasLostMember := slices.ContainsFunc(d.Members, func(m cluster.MemberRow) bool { return m.State == cluster.Dead })
+	isRefused := slices.ContainsFunc(d.Obstacles, func(o cluster.Obstacle) bool { return o.Cause != cluster.NoAddress })
+	if hasLostMember || isRefused {
+		return
+	}
+	*all = slices.Delete(*all, i, i+1)
+	f := all.addNotice("This process is starting, and has not found " + prose.Count(d.Unknown, "other member") + " yet")
+	f.fact("DNS may still give an old answer for the names in join. This note becomes a problem %s after the start.", prose.Duration(cluster.NamesSettleIn))
 }
 
 // isStartingAlone goes by the shards, because a process without a fleet has no row with the time of its start.

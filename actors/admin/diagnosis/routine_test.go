@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -72,5 +73,35 @@ func TestStartingMemberCallsNoStandbyLeftBehind(t *testing.T) {
 		s.Shards[0].Name = "main"
 		s.Shards[0].Row = row
 		has(t, headlinesOf(s), want)
+	}
+}
+
+func TestNewMemberGivesDNSTime(t *testing.T) {
+	t.Parallel()
+	const excused, cutOff = "notice: This process is starting, and has not found 2 other members yet", "critical: This Fencepost process, m01, is cut off"
+	for name, c := range map[string]struct {
+		change func(*survey.Survey)
+		want   string
+	}{
+		"no such name":  {func(s *survey.Survey) { s.Fleet.Obstacles = []cluster.Obstacle{{Cause: cluster.NoAddress}} }, excused},
+		"old addresses": {func(*survey.Survey) {}, excused},
+		"too long":      {func(s *survey.Survey) { s.At = s.At.Add(5 * time.Second) }, cutOff},
+		"no name":       {func(s *survey.Survey) { s.Fleet.JoinsByName = false }, cutOff},
+		"other program": {func(s *survey.Survey) { s.Fleet.Obstacles = []cluster.Obstacle{{Cause: cluster.NotOurs}} }, cutOff},
+		"other key":     {func(s *survey.Survey) { s.Fleet.Obstacles = []cluster.Obstacle{{Cause: cluster.OtherKey}} }, "critical: The fleet's secret_key"},
+		"lost member": {func(s *survey.Survey) {
+			s.Fleet.Members = append(s.Fleet.Members, cluster.MemberRow{State: cluster.Dead})
+		}, cutOff},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := fleetSeenBy(1, 1, nil)
+			s.Fleet.Unknown = 2
+			s.Fleet.JoinsByName = true
+			s.Fleet.Members[0].Since = s.At.Add(-41 * time.Second)
+			c.change(s)
+			if got := headlinesOf(s); !strings.HasPrefix(got, c.want) {
+				t.Error(got)
+			}
+		})
 	}
 }
