@@ -44,6 +44,12 @@ shared=fleetMaxServerConnections=200
 [ "$(pods --set $shared)" = "$(pods --set $shared,replicas=5)" ] || fail "replicas restarts pods that share a limit"
 ! render --set replicas=9,autoscaling.enabled=true &>/dev/null || fail "an autoscaler's minimum may exceed its maximum"
 render --set 'source.kind=patroni,source.cluster=a,source.namespace=db,podLabels.a=b,env[0].name=A,env[0].value=b' >$lab/with-patroni.yaml
+render --set imagePullPolicy=null,podAnnotations=null,serviceAnnotations=null,affinity=null,priorityClassName=null | diff $manifests -
+render --set imagePullPolicy=Never,podAnnotations.ofPod=true,serviceAnnotations.ofService=1,priorityClassName=high \
+	--set 'affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution[0].topologyKey=zone' >$lab/with-placement.yaml
+for line in 'imagePullPolicy: "Never"' '"ofPod": "true"' '"ofService": "1"' 'priorityClassName: "high"' 'affinity: {"podAntiAffinity"'; do
+	[ "$(grep -cF "$line" $lab/with-placement.yaml)" = 1 ] || fail "the chart does not render $line once"
+done
 awk -v to=$lab/values- '/^```/ { on = $0 == "```yaml"; n += on; next } on { print >(to n) }' docs/containers.md
 openssl req -x509 -newkey ed25519 -nodes -subj /CN=test -keyout /dev/null -out $lab/any.crt 2>/dev/null
 for values in $lab/values-*; do # a certificate stands in for each mounted file

@@ -10,6 +10,7 @@ fleetMaxServerConnections: 0
 
 # Build it from packaging/Containerfile and push it to your registry.
 image: localhost/fencepost:latest
+imagePullPolicy: "" # Always, IfNotPresent or Never; if empty, Kubernetes chooses by the tag
 imagePullSecrets: []
 
 # An existing Secret with the key fleet-key. Settings name its keys as "file:/secrets/KEY".
@@ -37,6 +38,7 @@ serviceAccount:
   name: "" # the release's name if empty
   annotations: {} # a cloud's identity for IAM tokens, such as eks.amazonaws.com/role-arn
 podLabels: {} # such as azure.workload.identity/use: "true"
+podAnnotations: {}
 env: [] # further variables, as in a container
 
 # Keys of other Secrets, by the Secret's name: {orders-ca: [ca.crt]} is the file /mounted/orders-ca/ca.crt.
@@ -75,7 +77,10 @@ persistence:
 
 ipv6: false # the pods' addresses are IPv6
 serviceType: ClusterIP
+serviceAnnotations: {} # of the Service for clients, such as those that ask a cloud for an internal load balancer
 resources:
   requests: {cpu: 250m, memory: 128Mi}
 nodeSelector: {}
 tolerations: []
+affinity: {}
+priorityClassName: ""

@@ -23,6 +23,9 @@ spec:
       labels: {{ merge (include "fencepost.labels" . | fromYaml) (.Values.podLabels | default dict) | toJson }}
       annotations:
         checksum/settings: {{ include "fencepost.checksum" . }}
+        {{- range $key, $value := .Values.podAnnotations }}
+        {{ quote $key }}: {{ quote $value }}
+        {{- end }}
     spec:
       # SIGTERM starts the drain; drain_grace does the work of a preStop hook.
       terminationGracePeriodSeconds: {{ add .Values.drain.graceSeconds .Values.drain.lingerSeconds .Values.drain.timeoutSeconds 10 }}
@@ -32,6 +35,12 @@ spec:
       imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
       nodeSelector: {{ toJson .Values.nodeSelector }}
       tolerations: {{ toJson .Values.tolerations }}
+      {{- with .Values.affinity }}
+      affinity: {{ toJson . }}
+      {{- end }}
+      {{- with .Values.priorityClassName }}
+      priorityClassName: {{ quote . }}
+      {{- end }}
       securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
       topologySpreadConstraints:
         - maxSkew: 1
@@ -42,6 +51,9 @@ spec:
       containers:
         - name: fencepost
           image: {{ .Values.image | quote }}
+          {{- with .Values.imagePullPolicy }}
+          imagePullPolicy: {{ quote . }}
+          {{- end }}
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}

@@ -3,6 +3,12 @@ kind: Service
 metadata:
   name: {{ .Release.Name }}
   labels: {{ include "fencepost.labels" . }}
+  {{- with .Values.serviceAnnotations }}
+  annotations:
+    {{- range $key, $value := . }}
+    {{ quote $key }}: {{ quote $value }}
+    {{- end }}
+  {{- end }}
 spec:
   type: {{ .Values.serviceType }}
   selector: {{ include "fencepost.labels" . }}
