@@ -67,9 +67,7 @@ func (s *stage) alarms() (p figures.Problems) {
 	for _, headline := range s.headlines {
 		// Nobody has told Fencepost that the standby is stopped on purpose.
 		isRight := s.name == "standby" && strings.Contains(headline, "does not answer")
-		// A difference that risks data is shown at once, and the members do not reload at the same instant.
-		isRollingOut := s.name == "hosts" && strings.HasPrefix(headline, "The members' settings differ: shards.main.hosts ")
-		p.Unless(isRight || isRollingOut, "a status page was alarming: %s", headline)
+		p.Unless(isRight, "a status page was alarming: %s", headline)
 	}
 	return p
 }
