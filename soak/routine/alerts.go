@@ -2,39 +2,27 @@ package routine
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
-	"net/url"
-	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
-	"fencepost/soak/rig/debian"
 	"fencepost/soak/rig/poll"
-	"fencepost/soak/rig/program"
+	"fencepost/soak/rig/prometheus"
 	"fencepost/soak/rig/try"
 )
 
 // This file runs the shipped alert rules in a real Prometheus.
 
-const prometheusSettings = `{global: {scrape_interval: 2s, evaluation_interval: 1s}, rule_files: [%q],
- scrape_configs: [{job_name: fencepost, file_sd_configs: [{files: [%q]}]}]}`
-
-func (l *lab) targetsFile() string { return filepath.Join(l.dir, "targets", "members.json") }
-
 func (l *lab) startPrometheus(ctx context.Context) {
-	l.prometheus = l.reserveAddr()
-	try.To(os.Mkdir(filepath.Dir(l.targetsFile()), 0o700))
-	settings := filepath.Join(l.dir, "prometheus.yml")
-	rules := try.Get(filepath.Abs("packaging/monitoring/alerts.yml"))
-	try.To(os.WriteFile(settings, fmt.Appendf(nil, prometheusSettings, rules, l.targetsFile()), 0o600))
-	argv := try.Get(debian.From(ctx, l.dir, debian.Prometheus, "bookworm"))
-	argv = append(argv, "--config.file", settings, "--storage.tsdb.path", filepath.Join(l.dir, "series"), "--web.listen-address", l.prometheus)
-	process := try.Get(program.Start(program.Command{Name: "prometheus", Argv: argv, Log: filepath.Join(l.dir, "prometheus.log"), Session: true}))
-	l.atClose(process.Kill)
-	await(ctx, "Prometheus is ready", func() bool { return strings.Contains(program.ReadLog(process.Log()), "Server is ready") })
+	l.prometheus = try.Get(prometheus.Start(ctx, prometheus.Config{
+		Argv:  try.Get(prometheus.Fetch(ctx, l.dir)),
+		Dir:   l.dir,
+		Log:   filepath.Join(l.dir, "prometheus.log"),
+		Addr:  l.reserveAddr(),
+		Rules: "packaging/monitoring/alerts.yml",
+	}))
+	l.atClose(l.prometheus.Kill)
 }
 
 // listTargets does what service discovery does after members have come or gone.
@@ -43,22 +31,13 @@ func (l *lab) listTargets() {
 	for _, m := range l.members {
 		addrs = append(addrs, m.HTTP)
 	}
-	next := l.targetsFile() + ".next"
-	try.To(os.WriteFile(next, try.Get(json.Marshal([]map[string]any{{"targets": addrs}})), 0o600))
-	try.To(os.Rename(next, l.targetsFile()))
+	try.To(l.prometheus.SetTargets(addrs))
 }
 
 // series returns the labels of each result of a query.
 func (l *lab) series(ctx context.Context, query string) (labels []string) {
-	var answer struct {
-		Data struct {
-			Result []struct{ Metric map[string]string }
-		}
-	}
-	text := try.Get(httpGet(ctx, l.prometheus, "/api/v1/query?query="+url.QueryEscape(query)))
-	try.To(json.Unmarshal([]byte(text), &answer))
-	for _, r := range answer.Data.Result {
-		labels = append(labels, fmt.Sprint(r.Metric))
+	for _, result := range try.Get(l.prometheus.Series(ctx, query)) {
+		labels = append(labels, fmt.Sprint(result))
 	}
 	return labels
 }

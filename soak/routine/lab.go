@@ -19,6 +19,7 @@ import (
 	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/product"
 	"fencepost/soak/rig/program"
+	"fencepost/soak/rig/prometheus"
 	"fencepost/soak/rig/testcert"
 	"fencepost/soak/rig/try"
 	"fencepost/soak/routine/pools"
@@ -48,16 +49,16 @@ type lab struct {
 
 	present, released    string // Fencepost's programs
 	linger, drainTimeout time.Duration
-	settings             product.Settings // of the fleet's one file
-	machines             []machine        // all on which a member may run
-	vacant               []machine        // those without a member, the longest vacant first
-	named                int              // how many names of members have been given out
-	members              []*member        // the oldest first; none in the arm with PgBouncer
-	bouncers             []*bouncer       // only in that arm
-	replaced             int              // how many turns nextInTurn has given out
-	balancer             string           // HAProxy's address
-	prometheus           string           // its address
-	alerted              []string         // the alerts that have been recorded
+	settings             product.Settings   // of the fleet's one file
+	machines             []machine          // all on which a member may run
+	vacant               []machine          // those without a member, the longest vacant first
+	named                int                // how many names of members have been given out
+	members              []*member          // the oldest first; none in the arm with PgBouncer
+	bouncers             []*bouncer         // only in that arm
+	replaced             int                // how many turns nextInTurn has given out
+	balancer             string             // HAProxy's address
+	prometheus           *prometheus.Server // nil in the arm with PgBouncer
+	alerted              []string           // the alerts that have been recorded
 
 	applications []*application
 	load         sync.WaitGroup

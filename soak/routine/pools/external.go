@@ -35,6 +35,20 @@ var sources embed.FS
 // leastHikariLifetime is the shortest maxLifetime that HikariCP accepts.
 const leastHikariLifetime = 30 * time.Second
 
+// Fetch downloads the libraries of all kinds, for a caller that will open them without a network.
+func Fetch() (err error) {
+	defer try.Catch(&err)
+	try.Get(fetch.HikariCP())
+	try.Get(fetchPython())
+	try.Get(fetch.NodePostgres())
+	try.Get(fetch.NSSWrapper())
+	return nil
+}
+
+func fetchPython() (string, error) {
+	return fetch.Python(fetch.Psycopg, "psycopg-pool==3.3.0", fetch.Psycopg2, "SQLAlchemy==2.0.44")
+}
+
 func openHikariCP(c Config) (Pool, error) {
 	classPath, err := fetch.HikariCP()
 	if err != nil {
@@ -52,7 +66,7 @@ func openHikariCP(c Config) (Pool, error) {
 
 func openPython(library string, env ...string) func(Config) (Pool, error) {
 	return func(c Config) (Pool, error) {
-		python, err := fetch.Python(fetch.Psycopg, "psycopg-pool==3.3.0", fetch.Psycopg2, "SQLAlchemy==2.0.44")
+		python, err := fetchPython()
 		if err != nil {
 			return nil, err
 		}
