@@ -30,6 +30,7 @@ have_patchelf() { command -v patchelf >/dev/null; }
 have_make() { command -v make >/dev/null; }
 have_iproute2() { command -v ip >/dev/null; }
 have_iptables() { command -v iptables-restore >/dev/null; }
+have_buildah() { command -v buildah >/dev/null; }
 have_ca-certificates() { [ -s /etc/ssl/certs/ca-certificates.crt ] || [ -n "${SSL_CERT_FILE:-}" ]; }
 
 packages_of() {
@@ -87,7 +88,7 @@ if [[ " ${missing[*]} " == *" postgresql "* ]]; then
 	echo 'create_main_cluster = false' | "${as_root[@]}" tee "$no_cluster" >/dev/null
 fi
 "${as_root[@]}" apt-get update -qq
-"${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${packages[@]}" >"$log" 2>&1 || {
+"${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq -o DPkg::Lock::Timeout=600 --no-install-recommends "${packages[@]}" >"$log" 2>&1 || {
 	status=$?
 	tail -n 20 "$log" >&2
 	exit $status

@@ -20,6 +20,7 @@ func root() *cobra.Command {
 	}
 	c.CompletionOptions.DisableDefaultCmd = true // no shell has a command of this name
 	c.AddCommand(loadCommand(), cancelCommand(), matrixCommand(), fleetCommand(), freshCommand(), routineCommand())
+	c.AddCommand(kubernetesCommand(), insideKubernetesCommand())
 	// One dash is enough for the flags, as in the other programs of the Go world.
 	args := os.Args[1:]
 	for i, a := range args {
