@@ -66,6 +66,7 @@ nav:
       - Tests: dev/testing.md
       - Driver tests: dev/driver-tests.md
       - Soak runs: dev/soak.md
+      - The soak run on Kubernetes: dev/soak-kubernetes.md
       - Running the benchmark: dev/benchmark.md
       - Counting the cost of a transaction: dev/counting.md
       - At each Go release: dev/go-releases.md
