@@ -33,7 +33,7 @@ func (l *lab) evict(ctx context.Context) {
 	}
 
 	await(ctx, patience, victim.name()+" refuses logins", func() bool { return refusesLogins(ctx, victim, l.password) })
-	l.expectAnswer(ctx, victim, l.primary, "explain")
+	l.expectAnswer(ctx, victim, "shutdown", "explain")
 	l.expectAnswer(ctx, victim, "draining", "console", "SHOW FLEET")
 
 	if _, err := conn.Exec(ctx, "SELECT count(*) FROM item; COMMIT"); err != nil {

@@ -3,7 +3,6 @@ package kubernetes
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"time"
 
@@ -67,7 +66,7 @@ func (l *lab) movePrimary(ctx context.Context) {
 		l.kubectl(ctx, "delete", "pod", l.primary, "--wait=false")
 		await(ctx, patience, "the primary's pod is gone", isReplaced)
 	})
-	await(ctx, patience, fmt.Sprintf("%s runs again", l.primary), func() bool { return l.pods.named(l.primary).isReady() })
+	await(ctx, patience, l.primary+" runs again", func() bool { return l.pods.named(l.primary).isReady() })
 	if l.addressOf(l.primary) == old.Status.PodIP {
 		try.To(errors.New("the primary has kept its address, so the step has tested nothing"))
 	}

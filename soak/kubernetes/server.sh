@@ -7,7 +7,7 @@ log=/data/log
 run() {
 	touch $log
 	tail -n 0 -F $log &
-	trap 'stop; exit' TERM
+	trap 'stop; exit 0' TERM
 	if [ -e $PGDATA ]; then
 		start
 	fi

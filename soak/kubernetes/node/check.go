@@ -17,6 +17,7 @@ func Check() error {
 		"it needs Linux with cgroup v1, and does not support cgroup v2; "+
 			"use a virtual machine that boots with systemd.unified_cgroup_hierarchy=0")
 	lacks.Unless(exists("/proc/sys/net/bridge"), "it needs the kernel module br_netfilter (modprobe br_netfilter)")
+	lacks.Unless(exists("/proc/sys/net/netfilter/nf_conntrack_max"), "it needs the kernel module nf_conntrack (modprobe nf_conntrack)")
 	lacks.Unless(hasFilesystem("overlay"), "it needs the kernel module overlay (modprobe overlay)")
 	if err := lacks.Err(); err != nil {
 		return fmt.Errorf("a Kubernetes node cannot start on this machine:\n%w", err)

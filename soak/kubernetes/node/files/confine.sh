@@ -59,6 +59,9 @@ make_network() {
 	ip route add "$SERVICE_RANGE" dev pods
 	echo 1 >/proc/sys/net/ipv4/ip_forward
 	echo 1 >/proc/sys/net/bridge/bridge-nf-call-iptables
+	# By default, an unanswered connection to a pod that is gone is tracked for two minutes. A client that gets the same port in a later
+	# step would be sent to that pod again.
+	echo 5 >/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_syn_sent
 }
 
 confine() {
