@@ -28,7 +28,7 @@ var (
 	unnoticed = promise{}
 
 	// unnoticedChange is that of a rollout during which the pods' settings differ. The run's short drain times end it before these
-	// alerts could fire. With the chart's own times, one that is pending would go on to fire.
+	// alerts could fire. With the chart's own times, one that is pending could go on to fire.
 	unnoticedChange = promise{mayNotPend: []string{"FencepostWriteSettingsDiffer", "FencepostSettingsDiffer"}}
 
 	// endsSessions is that of pods that get no time to drain, or have no other pod to send their clients to.

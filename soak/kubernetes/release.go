@@ -100,12 +100,14 @@ func (l *lab) awaitPods(ctx context.Context, replaced ...pod) {
 // awaitFleet waits until the pods have found each other, and miss nobody. No step runs DISMISS.
 func (l *lab) awaitFleet(ctx context.Context) {
 	for _, p := range l.pods.members() {
-		await(ctx, patience, p.name()+" sees all pods as alive, and none as missing", func() bool {
-			metrics := try.Get(p.web().Metrics(ctx))
-			alive := metrics.Sum("fencepost_fleet_members", `state="alive"`)
-			return int(alive) == l.replicas && metrics.Sum("fencepost_fleet_missing_members") == 0
-		})
+		await(ctx, patience, p.name()+" sees all pods as alive, and none as missing", func() bool { return l.seesWholeFleet(ctx, p) })
 	}
+}
+
+func (l *lab) seesWholeFleet(ctx context.Context, member pod) bool {
+	metrics := try.Get(member.web().Metrics(ctx))
+	alive := metrics.Sum("fencepost_fleet_members", `state="alive"`)
+	return int(alive) == l.replicas && metrics.Sum("fencepost_fleet_missing_members") == 0
 }
 
 // web reads a member's status page and metrics.

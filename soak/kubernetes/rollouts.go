@@ -3,7 +3,6 @@ package kubernetes
 import (
 	"context"
 	"strings"
-	"time"
 
 	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/try"
@@ -11,34 +10,27 @@ import (
 
 // This file has the steps that an operator does with Helm.
 
-const (
-	scaledSize = 5
-	// meetWithin is how long pods may still call themselves cut off when all are ready. It is well below the time for which CoreDNS
-	// caches "no such name".
-	meetWithin = 5 * time.Second
-)
+const scaledSize = 5
 
 func (l *lab) install(ctx context.Context) {
 	l.helmInstall(ctx, l.plan.Tested)
-	l.expectNoneCutOff(ctx)
 	l.startLoad(ctx)
+	l.watchColdStart(ctx)
 }
 
-func (l *lab) expectNoneCutOff(ctx context.Context) {
-	var alarm string
-	isCalm := becomesTrue(ctx, meetWithin, func() bool {
+// watchColdStart reads the status pages for as long as CoreDNS hides the pods from each other. None may raise an alarm about that.
+func (l *lab) watchColdStart(ctx context.Context) {
+	await(ctx, patience, "the pods have found each other", func() bool {
+		haveMet := true
 		for _, p := range l.pods.members() {
 			page := try.Get(p.web().Get(ctx, "/"))
 			if strings.Contains(page, "is cut off from the others") {
-				alarm, _, _ = strings.Cut(page, "\n")
-				return false
+				l.record.addProblem("the ready pod %s called itself cut off", p.name())
 			}
+			haveMet = haveMet && l.seesWholeFleet(ctx, p)
 		}
-		return true
+		return haveMet
 	})
-	if !isCalm {
-		l.record.addProblem("%v after all pods were ready, a status page said: %s", meetWithin, alarm)
-	}
 }
 
 func (l *lab) installLastRelease(ctx context.Context) {
