@@ -63,9 +63,12 @@ test: test-program ## the product's quick tests, and end-to-end tests of the mai
 test-all: ## all that CI checks, make test included, on PostgreSQL 12 to 19 (as root, with micromamba); about an hour
 	@scripts/test-all.sh
 
+# Past its limit of files, git stops looking for renames, and moved code would count as new. This adds to the caller's settings for git.
+FIND_ALL_RENAMES = n=$${GIT_CONFIG_COUNT:-0}; export GIT_CONFIG_COUNT=$$((n + 1)) GIT_CONFIG_KEY_$$n=diff.renameLimit GIT_CONFIG_VALUE_$$n=0
+
 .PHONY: lint
 lint: ## golangci-lint, with gofmt and vet, on what is new since bf8ab11, tests too (built from its module on first use: minutes)
-	@$(BUILD_ENV) $(GO) run $(LINT) run ./...
+	@$(FIND_ALL_RENAMES); $(BUILD_ENV) $(GO) run $(LINT) run ./...
 
 .PHONY: bench
 bench: ## Fencepost beside PgBouncer in one run; a missed aim fails (QUICK=1: under five minutes; ONLY=loads; PGBOUNCER=path; PEERS)
