@@ -107,6 +107,9 @@ func TestShardThatFindsAnotherCluster(t *testing.T) {
 		}
 		p.healthy()
 		p.reopen()
+		p.probed(foreign(primary(hostB, 1))) // The silent host may be the primary, and this one a standby that has lost its volume.
+		blamesCluster(false)
+		p.pass(time.Second)
 		p.probed(foreign(primary(hostA, 1)), foreign(standby(hostB)))
 		blamesCluster(true)
 		p.claims(hostC, 2)

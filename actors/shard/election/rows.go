@@ -130,11 +130,12 @@ func (m *Machine) BehindFloor() bool {
 	})
 }
 
-// FindsAnotherCluster reports whether a host of another cluster is writable, and nothing shows that the known cluster still exists.
-// That is how a database looks that was made anew. An identifier from the settings may never have been right, so it does not count.
+// FindsAnotherCluster reports whether all hosts have answered as servers of another cluster, and one of them is writable. That is how
+// a database looks that was made anew. A silent host may be the known cluster's primary. An identifier from the settings may never
+// have been right, so it does not count.
 func (m *Machine) FindsAnotherCluster() bool {
-	isOfKnownCluster := func(h *host) bool { return !h.foreign && !h.rec.Last().Asked.IsZero() }
+	mayBeOfKnownCluster := func(h *host) bool { return !h.foreign }
 	fleetHasPrimary := m.seats.rules(m.now, m.cfg.SeatTTL())
-	mayStillExist := fleetHasPrimary || slices.ContainsFunc(m.hosts, isOfKnownCluster)
+	mayStillExist := fleetHasPrimary || slices.ContainsFunc(m.hosts.members(), mayBeOfKnownCluster)
 	return m.cfg.SystemID == 0 && m.BehindFloor() && !mayStillExist
 }
