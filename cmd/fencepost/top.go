@@ -78,9 +78,9 @@ func sendCommand() *cobra.Command {
 		Long: `Send one command to the admin console, and print its answer. Put the command in
 quotes. The exit status is 1 if it fails. Ctrl-C cancels a command that waits.
 
-  fencepost console 'SHOW POOLS'
-  fencepost console 'FORGET main'
-  fencepost console 'SHOW HELP'` + consoleHelp,
+  fencepost console "SHOW POOLS"
+  fencepost console "ACKNOWLEDGE main '0/2004490'"
+  fencepost console "SHOW HELP"` + consoleHelp,
 		Args: cobra.ExactArgs(1),
 	}, func(c *cobra.Command, console *top.Console, args []string) error {
 		ctx, stop := signal.NotifyContext(c.Context(), syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)

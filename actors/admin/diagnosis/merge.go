@@ -168,7 +168,7 @@ func (m *member) howToReach() string {
 		return howToReachConsole(m.console, "the admin console of member "+m.name+", run this on its machine")
 	case m.console.Port == 0:
 		return fmt.Sprintf("To send a COMMAND to the admin console of member %s, run this on its machine (%s), with -c if its settings file "+
-			"is not the default one: fencepost console 'COMMAND'", m.name, machine)
+			`is not the default one: fencepost console "COMMAND"`, m.name, machine)
 	}
 	return safetext.Line(howToReachConsole(m.console, fmt.Sprintf("the admin console of member %s, run this on its machine (%s)", m.name, machine)))
 }

@@ -51,9 +51,10 @@ func (all *findings) checkProcess(s *survey.Survey) {
 // howToReachConsole gives a command that needs no psql, which the image lacks. The command has the address, because the default
 // settings file may be that of another process. It names none of admin_users, because the status page may need no password.
 func howToReachConsole(c survey.Console, whichAndWhere string) string {
-	const advice = "To send a COMMAND to %s, %s: fencepost console -d 'host=%s port=%d user=%s' 'COMMAND'"
+	// The arguments of ACKNOWLEDGE and ACCEPT have single quotes, which must survive the shell.
+	const advice = `To send a COMMAND to %s, %s: fencepost console -d 'host=%s port=%d user=%s' "COMMAND"`
 	if strings.HasPrefix(c.SocketDir, "/") { // The command cannot reach an abstract socket.
 		return fmt.Sprintf(advice, whichAndWhere, "as the system user that runs Fencepost", c.SocketDir, c.Port, "fencepost")
 	}
-	return fmt.Sprintf(advice, whichAndWhere, "with a USER from admin_users", cmp.Or(c.Host, "localhost"), c.Port, "USER")
+	return fmt.Sprintf(advice, whichAndWhere, "with a USER from admin_users and its password in PGPASSWORD", cmp.Or(c.Host, "localhost"), c.Port, "USER")
 }

@@ -45,6 +45,9 @@ func (all *findings) checkSettings(d *cluster.Description, now time.Time) {
 	if more := len(differences) - maxLines; more > 0 {
 		f.fact("They differ in %s.", prose.Count(more, "more setting"))
 	}
+	if first.RisksData() {
+		f.fact("Put off planned switchovers until the members agree.")
+	}
 	if f.Urgency == Planned {
 		f.fact("Unless a change is being rolled out, make the members agree. This note becomes a warning after %s, or when a rolling restart "+
 			"has stopped making progress.", prose.Duration(drift.Grace))
@@ -52,9 +55,6 @@ func (all *findings) checkSettings(d *cluster.Description, now time.Time) {
 	}
 	f.step("Decide which value is meant. Put it in the settings file of each member that has another, and run RELOAD there. " +
 		"If the files already agree, a member has missed or refused a reload, or was changed by SET: run RELOAD FLEET.")
-	if first.RisksData() {
-		f.step("Put off planned switchovers until the members agree.")
-	}
 }
 
 func weigh(d drift.Difference, now time.Time) Urgency {
@@ -139,7 +139,7 @@ func (all *findings) checkJoining(d *cluster.Description) {
 const (
 	outsiderKind      = "outsider with another "
 	consoleOfOutsider = "To send a COMMAND to the admin console of a process that cannot join, run this on its own machine, with -c if its " +
-		"settings file is not the default one: fencepost console 'COMMAND'"
+		`settings file is not the default one: fencepost console "COMMAND"`
 )
 
 // blameFewer points the headline and the step at the smaller side, which is the one to repair. It reports whether it knows that side.

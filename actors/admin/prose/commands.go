@@ -19,7 +19,7 @@ var command = regexp.MustCompile(strings.Join([]string{
 	`SELECT \* FROM pg_stat_activity WHERE pid = \d+`,
 	`SELECT application_name, [^;]+;`,
 	`pg_waldump( -\w \S+)+`,
-	`fencepost console( -d '[^']+')? '[^']+'`,
+	`fencepost console( -d '[^']+')? "[^"]+"`,
 	`fencepost (explain|top)`,
 	`\w+ = ("\w+"|off)`,
 }, "|"))

@@ -2,10 +2,12 @@ package operations
 
 import (
 	"fmt"
+	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
 
+	"fencepost/soak/rig/try"
 	. "fencepost/test/e2e"
 )
 
@@ -42,14 +44,21 @@ func TestAdvisedCommandWorksDuringAShutdown(t *testing.T) {
 	if out, succeeded := runProgram("console", "SHUTDOWN WAIT_FOR_CLIENTS", p.File); !succeeded {
 		t.Fatal(out)
 	}
-	advice := regexp.MustCompile(`fencepost console -d '(.+)' 'COMMAND'`)
 	explained, _ := runProgram("explain", p.File)
-	match := advice.FindStringSubmatch(explained)
-	if match == nil {
+	advice := regexp.MustCompile(`fencepost (console -d .+COMMAND.)`).FindStringSubmatch(explained)
+	if advice == nil {
 		t.Fatalf("no command in:\n%s", explained)
 	}
-	for _, command := range []string{"FORGET main", "SHUTDOWN"} {
-		if out, succeeded := runProgram("console", "-d", match[1], command); !succeeded {
+	paste := func(command string) (string, error) {
+		line := `"$0" ` + strings.Replace(advice[1], "COMMAND", command, 1)
+		out, err := exec.Command("sh", "-c", line, try.Get(Program())).CombinedOutput()
+		return string(out), err
+	}
+	if out, _ := paste("ACKNOWLEDGE main '0/A0';"); !strings.Contains(out, "has no warning") {
+		t.Errorf("the position has not arrived: %s", out)
+	}
+	for _, command := range []string{"FORGET main;", "SHUTDOWN"} {
+		if out, err := paste(command); err != nil {
 			t.Errorf("%s: %s", command, out)
 		}
 	}
