@@ -8,6 +8,7 @@ x-secrets: &secrets
 x-member: &member
   build: {context: ../../out/image, dockerfile: ../../packaging/Containerfile}
   read_only: true
+  tmpfs: [/tmp] # for the Unix socket, on which a stopping member keeps its console
   cap_drop: [ALL]
   stop_grace_period: 220s # longer than drain_linger and drain_timeout together
   volumes: ["./fencepost.toml:/etc/fencepost/fencepost.toml:ro", /var/lib/fencepost]
