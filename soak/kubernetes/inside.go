@@ -40,7 +40,7 @@ func RunInside(ctx context.Context, planFile string, out io.Writer) (problems fi
 	}
 	text += "\n" + problems.Verdict() + "\n"
 	fmt.Fprint(out, text)
-	try.To(figures.Save(p.Options.OutDir, "report.txt", []byte(text)))
-	try.To(figures.Save(p.Options.OutDir, "failed.txt", []byte(failures)))
+	try.To(figures.Save(p.Options.OutDir, reportFile, []byte(text)))
+	try.To(figures.Save(p.Options.OutDir, failuresFile, []byte(failures)))
 	return problems, nil
 }

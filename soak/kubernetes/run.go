@@ -27,6 +27,13 @@ import (
 // InsideCommand is the argument with which this program must call RunInside. The file of the plan follows it.
 const InsideCommand = "inside-kubernetes"
 
+// These are in Options.OutDir.
+const (
+	reportFile   = "report.txt"
+	failuresFile = "failed.txt"
+	logsFolder   = "logs"
+)
+
 // interruptLimit is how long the inner process has to report after Ctrl-C.
 const interruptLimit = 20 * time.Second
 
@@ -35,6 +42,7 @@ const interruptLimit = 20 * time.Second
 func Run(ctx context.Context, o Options, out io.Writer) (err error) {
 	defer try.Catch(&err)
 	try.To(o.check())
+	try.To(removeEarlierResults(o.OutDir))
 	try.To(node.Check())
 	dir := try.Get(program.Folder("", "fencepost-kubernetes", nil))
 	p := &plan{Options: o, Began: time.Now(), Dir: dir}
@@ -72,14 +80,23 @@ func (p *plan) runInside(ctx context.Context, n *node.Node, out io.Writer) (err 
 	return nil
 }
 
-// saveLogs replaces those of an earlier run.
+// removeEarlierResults keeps a run that fails before its verdict from leaving an earlier one.
+func removeEarlierResults(dir string) (err error) {
+	if dir == "" {
+		return nil
+	}
+	for _, name := range []string{reportFile, failuresFile, logsFolder} {
+		err = errors.Join(err, os.RemoveAll(filepath.Join(dir, name)))
+	}
+	return err
+}
+
 func (p *plan) saveLogs(out io.Writer) (err error) {
 	defer try.Catch(&err)
 	if p.Options.OutDir == "" {
 		return nil
 	}
-	to := filepath.Join(p.Options.OutDir, "logs")
-	try.To(os.RemoveAll(to))
+	to := filepath.Join(p.Options.OutDir, logsFolder)
 	from := map[string]string{"node": filepath.Join(p.Node.Logs(), "*.log")}
 	for _, kind := range p.Options.Kinds {
 		from[kind] = filepath.Join(p.Dir, kind, "*.log")
