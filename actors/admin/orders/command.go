@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"fencepost/actors/admin/ask"
+	"fencepost/internal/pgerr"
 )
 
 // Caller is the console session that has given a command.
@@ -31,7 +32,7 @@ func (o *Orders) Command(ctx context.Context, caller Caller, order string) *Comm
 	return &Command{o: o, ops: o.ops, ctx: ctx, caller: caller, order: order}
 }
 
-var errClientGone = errors.New("the session is gone")
+var errClientGone = pgerr.ConsoleError("the client that gave the command has disconnected")
 
 func (x *Command) notice(text string) { x.caller.Notice(text, "") }
 

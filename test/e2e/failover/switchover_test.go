@@ -174,6 +174,7 @@ func TestSwitchoverCommandSaysWhatPatroniMayDo(t *testing.T) {
 		return true
 	})
 	g.Writes(g.Node)
+	Same(t, "pauses that the log blames on an internal error", len(g.Pooler.Lines(time.Time{}, "given up", "internal error")), 0)
 }
 
 func TestPatroniNodeThatHostsLacks(t *testing.T) {
