@@ -76,9 +76,11 @@ func (r *reader) utility(text string, t, next sqltext.Token) {
 			r.runsUnreadCode("an extension's script")
 		}
 	case "drop":
-		// A relation that is gone reaches nothing, and temporary ones are dropped too often to have a look each time.
+		// A relation that is gone reaches nothing, and temporary objects are dropped too often to have a look each time.
 		r.kind = inert
-		if r.does(Keeps, "DROP"); !r.l.Is(next, "table", "index", "view", "sequence", "materialized", "statistics") {
+		r.does(Keeps, "DROP")
+		isRelation := r.l.Is(next, "table", "index", "view", "sequence", "materialized", "statistics")
+		if !isRelation && !namesTemporary(r.behind(next)) {
 			r.does(Defines, "DDL")
 		}
 	case "grant", "revoke", "comment", "security", "reassign":
@@ -106,11 +108,7 @@ func (r *reader) create(t sqltext.Token) {
 	if l.Is(t, "index") && isPlainIndex(l) {
 		return
 	}
-	first := l.Next()
-	for l.Is(first, "if", "not", "exists") {
-		first = l.Next()
-	}
-	temporary = temporary || isTemporary(&l, first) && l.Next().Sign == '.'
+	temporary = temporary || namesTemporary(l)
 	if temporary {
 		r.does(Keeps, "a temporary object")
 	} else {
@@ -123,7 +121,7 @@ func (r *reader) create(t sqltext.Token) {
 	case l.Is(t, "extension"):
 		r.runsUnreadCode("an extension's script")
 	case temporary && l.Is(t, "function", "procedure"): // no look will see it: its maker answers for it from now on
-		parts, _ := r.split(first.End, func(*sqltext.Lexer, sqltext.Token) bool { return false }, nil)
+		parts, _ := r.split(t.End, func(*sqltext.Lexer, sqltext.Token) bool { return false }, nil)
 		if parts == nil {
 			r.does(Sticks, "SQL that takes too long to analyze")
 			return
@@ -137,6 +135,15 @@ func (r *reader) create(t sqltext.Token) {
 	case !temporary && l.Is(t, "function", "procedure", "view", "policy", "rule", "aggregate", "operator", "cast", "role", "user", "database"):
 		r.kind = inert
 	}
+}
+
+// namesTemporary reads what follows the kind of object in a CREATE or DROP, and reports whether its name has the temporary schema.
+func namesTemporary(l sqltext.Lexer) bool {
+	first := l.Next()
+	for l.Is(first, "if", "not", "exists") {
+		first = l.Next()
+	}
+	return isTemporary(&l, first) && l.Next().Sign == '.'
 }
 
 // keyword reads a word wherever it stands.

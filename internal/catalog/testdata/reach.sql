@@ -35,6 +35,9 @@ CREATE TABLE IF NOT EXISTS pg_temp.u (a int) -->
 SELECT 1 INTO TEMP u -->
 SELECT 1 INTO u --> defines
 DROP TABLE u -->
+DROP FUNCTION IF EXISTS pg_temp.f() -->
+DROP TYPE "pg_temp".t -->
+DROP FUNCTION pg_temporary() --> defines
 ALTER ROLE r SET app.x = 1 --> defines app.x
 CREATE TABLE u (a int); SELECT 1 --> draws,defines,opaque
 CREATE FUNCTION pg_temp.f() RETURNS void LANGUAGE sql AS 'SELECT setseed(1)' --> sticks
