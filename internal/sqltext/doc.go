@@ -9,7 +9,7 @@
 //
 //	SELECT, INSERT … calling known functions alone      nil
 //	SET x, SET LOCAL x, set_config('x', …)              Sets, with the names; nil if it lasts as long as the transaction
-//	RESET, DISCARD, SET x TO DEFAULT                    Resets
+//	RESET, DISCARD, SET x TO DEFAULT                    Resets, with the names
 //	CREATE, SELECT INTO, PREPARE, DECLARE … WITH HOLD,
 //	advisory locks of a session                         Keeps
 //	LISTEN, UNLISTEN                                    Listens, with the channels

@@ -11,7 +11,7 @@ type Does uint32
 // What it may do.
 const (
 	Sets         Does = 1 << iota // gives settings another value: Report.Names
-	Resets                        // leads some settings back to the values of the login
+	Resets                        // leads some settings back to the values of the login: Report.ResetNames
 	ResetsAll                     // leads all back
 	Keeps                         // leaves something in the server that cannot go elsewhere
 	Frees                         // removes such things
@@ -35,6 +35,7 @@ type Report struct {
 	Does       Does
 	Signals    bool      // it calls pg_cancel_backend() or pg_terminate_backend()
 	Names      []string  // of settings, in lower case
+	ResetNames []string  // likewise, of those that go back and are not set again; "" is one whose name the text does not show
 	Functions  []string  // called and not built in, without their schemas
 	Parameters []int     // $n whose values are names of settings
 	Locals     []int     // the same for settings that last as long as the transaction
@@ -84,6 +85,7 @@ func Note(names []string, name string) []string {
 func (r *Report) Bound(value func(n int) []byte) *Report {
 	bound := reader{Report: *r}
 	bound.Names, bound.Parameters = slices.Clone(r.Names), nil
+	bound.ResetNames = slices.Clone(r.ResetNames)
 	for _, n := range r.Parameters {
 		if name := value(n); name == nil || len(name) > 4*MaxName || bytes.IndexByte(name, 0) >= 0 {
 			bound.Does |= Sticks

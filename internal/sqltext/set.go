@@ -31,7 +31,7 @@ type Assignment struct {
 
 // synonyms are what SET calls settings by other words.
 var synonyms = map[string]string{"time": "timezone", "names": "client_encoding", "schema": "search_path", "xml": "xmloption",
-	"authorization": "session_authorization"}
+	"authorization": "session_authorization", "sort_mem": "work_mem", "vacuum_mem": "maintenance_work_mem"}
 
 // Assignment reads what follows head, a SET or RESET, up to the value. The name is appended to buffer.
 func (l *Lexer) Assignment(head Token, buffer []byte) Assignment {
@@ -175,7 +175,7 @@ func (r *reader) set(head Token) {
 	case name == "all" && a.Back:
 		r.Does |= ResetsAll
 	case r.Is(head, "reset"):
-		r.Does |= Resets
+		r.resets(a.Name)
 	case name == "transaction", name == "constraints": // until the transaction ends
 	case name == "characteristics":
 		for _, mode := range [...]string{"isolation", "read_only", "deferrable"} {
@@ -244,11 +244,20 @@ func (r *reader) changes(name []byte, back bool) {
 	case string(name) == "seed", string(name) == "session_authorization" && !back:
 		r.Does |= Sticks
 	case back:
-		r.Does |= Resets
+		r.resets(name)
 	default:
 		r.Does |= Sets
 		r.Names = Note(r.Names, string(name))
+		r.ResetNames = slices.DeleteFunc(r.ResetNames, func(reset string) bool { return reset == string(name) })
 	}
+}
+
+func (r *reader) resets(name []byte) {
+	if string(name) == "session_authorization" { // The server reports that setting, but not that the role goes back with it.
+		name = []byte("role")
+	}
+	r.Does |= Resets
+	r.ResetNames = Note(r.ResetNames, string(name))
 }
 
 // setConfig notes a call of set_config. The server lists no undeclared settings (app.tenant), so a name that is computed cannot be asked for.

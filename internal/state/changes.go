@@ -52,6 +52,7 @@ type Changes struct {
 
 	does      sqltext.Does
 	names     []string // of settings that may have another value now
+	reset     []string // of settings whose last statement is a reset
 	suspects  []string // of settings that code may have set
 	functions []string // called, whose sources may have others
 	guesses   []string // what may be names of custom settings
@@ -72,8 +73,14 @@ func (c *Changes) Add(r *sqltext.Report, tracked func(name string) bool) {
 			c.note(sqltext.Sticks)
 		} else if !tracked(name) {
 			c.names = sqltext.Note(c.names, name)
+			c.reset = without(c.reset, name)
 			c.resets.forget(name)
 			c.discards.isFollowed = true
+		}
+	}
+	for _, name := range r.ResetNames {
+		if !tracked(name) {
+			c.reset = sqltext.Note(c.reset, name)
 		}
 	}
 	for _, name := range r.Functions {
@@ -82,6 +89,9 @@ func (c *Changes) Add(r *sqltext.Report, tracked func(name string) bool) {
 	c.note(r.Does)
 	if len(c.names) >= sqltext.MaxNamed || len(r.Names) >= sqltext.MaxNamed {
 		c.note(sqltext.Sticks)
+	}
+	if len(c.reset) >= sqltext.MaxNamed || len(r.ResetNames) >= sqltext.MaxNamed {
+		c.note(sqltext.ResetsAll)
 	}
 }
 
@@ -154,6 +164,8 @@ type Question struct {
 	Things   bool   // ThingsQuery is asked as well
 	Locks    bool   // and LocksQuery
 	settings bool   // all settings are asked for
+	// TriesResets says that SQL needs the right to change some settings, which the session's present role may lack.
+	TriesResets bool
 	Circumstances
 }
 
@@ -172,7 +184,8 @@ func (c *Changes) Question(kept Kept, in Circumstances) (q Question) {
 	had := kept.Settings != Settings{}
 	// A value asked for by name may be the server's own, after a SET that was refused or reset: the role may be unable to set it elsewhere.
 	mayBeRefused := in.Undone && slices.ContainsFunc(c.names, declared)
-	q.settings = c.May(sqltext.Hidden) || c.May(sqltext.Resets|sqltext.ResetsAll) && (had || len(c.names) > 0) || mayBeRefused
+	mayHaveSettings := had || len(c.names) > 0 || len(c.suspects) > 0
+	q.settings = c.May(sqltext.Hidden) || mayHaveSettings && c.hasUnclearReset(in.Undone) || mayBeRefused
 	q.settings = q.settings || c.mayHaveReset(kept.Startup)
 	q.Things = c.does&(sqltext.Keeps|sqltext.Hidden) != 0 || kept.Pins&^Fixed != 0 && c.does&(sqltext.Frees|sqltext.Resets|sqltext.ResetsAll) != 0
 	expectsLocks := c.mayLock || q.Things && kept.Pins&Locks != 0
@@ -189,6 +202,14 @@ func (c *Changes) Question(kept Kept, in Circumstances) (q Question) {
 	case q.settings:
 		parts = append(parts, settingsQuery(in.Privileges))
 		names = append(customNames(kept.Settings, names), role)
+	default:
+		for _, name := range c.reset {
+			if _, isKept := kept.Settings.Value(name); isKept || slices.Contains(names, name) {
+				q.TriesResets = true
+				parts = append(parts, resetQuery(name))
+				names = without(names, name)
+			}
+		}
 	}
 	for _, name := range names {
 		parts = append(parts, valueQuery(name))
@@ -203,6 +224,17 @@ func (c *Changes) Question(kept Kept, in Circumstances) (q Question) {
 	q.SQL = strings.Join(parts, " UNION ALL ")
 	c.Asked = q
 	return q
+}
+
+// hasUnclearReset reports whether a text has a reset whose outcome only the list of all settings can show. After a failure that holds for
+// every reset, because the server may refuse resetQuery too.
+func (c *Changes) hasUnclearReset(undone bool) bool {
+	isUnknown := func(name string) bool { return name == "" || !ASCII(name) }
+	return c.May(sqltext.ResetsAll) || undone && c.May(sqltext.Resets) || slices.ContainsFunc(c.reset, isUnknown)
+}
+
+func without(names []string, name string) []string {
+	return slices.DeleteFunc(names, func(other string) bool { return other == name })
 }
 
 // mayHaveReset reports whether code may have reset one of some settings. Asked for by name, the server's own value would pass for one
@@ -321,7 +353,8 @@ func (a *Answer) Pins() Pins { return a.pins }
 func (c *Changes) After(kept Kept, q Question, a *Answer, tracked func(name string) bool) Kept {
 	var list []Setting
 	if !q.settings {
-		list = slices.DeleteFunc(kept.Settings.List(), func(x Setting) bool { return slices.Contains(c.names, x.Name) || slices.Contains(c.suspects, x.Name) })
+		asked := slices.Concat(c.names, c.suspects, c.reset)
+		list = slices.DeleteFunc(kept.Settings.List(), func(x Setting) bool { return slices.Contains(asked, x.Name) })
 	}
 	// No role is the usual state of a login. It goes along only where the client has asked for it.
 	was, _ := kept.Settings.Value(role)

@@ -14,9 +14,8 @@ type codeResets struct{ names, masked []string }
 
 // forget takes a setting that the client has set since.
 func (r *codeResets) forget(name string) {
-	isIt := func(other string) bool { return other == name }
-	r.names = slices.DeleteFunc(r.names, isIt)
-	r.masked = slices.DeleteFunc(r.masked, isIt)
+	r.names = without(r.names, name)
+	r.masked = without(r.masked, name)
 }
 
 // SuspectResets notes code that resets some settings. c may be nil.

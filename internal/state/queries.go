@@ -45,6 +45,26 @@ func valueQuery(name string) string {
 	return `SELECT 's',` + literal + `,` + hexOf + `pg_catalog.current_setting(` + literal + `,true)` + hexEnd
 }
 
+// resetQuery is valueQuery for a setting that may have been reset. It has no row if the setting has its default, and spares the server
+// the list of all settings. An empty custom setting has a row, because another connection would not know it at all.
+//
+// The server shows a default only as the result of resetting it, which lasts until our transaction ends. A setting without a row is
+// then reset for good, because the session may have a value of its own that only equals the default.
+func resetQuery(name string) string {
+	if name == role {
+		return valueQuery(role)
+	}
+	literal := literals([]string{name})
+	reset := `pg_catalog.set_config(` + literal + `,NULL,`
+	isKept := `value OPERATOR(pg_catalog.<>) ` + reset + `true)`
+	if !declared(name) {
+		isKept += ` OR value OPERATOR(pg_catalog.=) ''`
+	}
+	return `SELECT 's',` + literal + `,` + hexOf + `value` + hexEnd +
+		` FROM (SELECT pg_catalog.current_setting(` + literal + `,true) AS value OFFSET 0) AS found` +
+		` WHERE CASE WHEN ` + isKept + ` THEN true ELSE ` + reset + `false) IS NULL END`
+}
+
 // PrivilegedQuery has a row for each of some settings that not every user may change. It is no part of a Question.
 func PrivilegedQuery(names []string) string {
 	return `SELECT 1 FROM pg_catalog.pg_show_all_settings() AS s WHERE s.context OPERATOR(pg_catalog.<>) 'user'` +

@@ -122,6 +122,7 @@ func (l *Lease) combine(shown *sqltext.Report, reach *catalog.Reach) (all sqltex
 	if shown != nil {
 		all.Does |= shown.Does &^ sqltext.Calls // the catalog has said what the calls do
 		all.Names = shown.Names
+		all.ResetNames = shown.ResetNames
 		if reach.Does&catalog.Opaque != 0 {
 			all.Functions = shown.Functions
 		}

@@ -155,7 +155,11 @@ func (l *Lease) MayInspectAgain(e *pgerr.Error) bool {
 	statements := l.Backend.Statements()
 	wasDroppedByAFunction := statements.HasInspection() && e.Code == pgerr.InvalidStatementName
 	statements.NoteInspection(false)
-	return wasDroppedByAFunction || e.Code == pgerr.InsufficientPrivilege && l.Backend.InspectionAccess().Lower(e.Message)
+	if e.Code != pgerr.InsufficientPrivilege {
+		return wasDroppedByAFunction
+	}
+	// After a failure, the list of all settings takes the place of the resets.
+	return l.Session.Changes.Asked.TriesResets || l.Backend.InspectionAccess().Lower(e.Message)
 }
 
 func readAnswer(answers []byte) state.Answer {
