@@ -1,5 +1,5 @@
-// Command servers measures what Fencepost's own queries cost PostgreSQL, and how soon it notices a promotion, beside the last release.
-// It fails if an aim is missed.
+// Command servers measures what Fencepost's own queries cost PostgreSQL, and how soon it notices a promotion, beside the last release
+// and PgBouncer. It fails if an aim is missed.
 package main
 
 import (
@@ -17,7 +17,7 @@ type scene struct {
 	play func(context.Context, *beside.Lab, arms[string]) []figure
 }
 
-var scenes = []scene{
+var scenes = append([]scene{
 	{"members-1", inTurn(probes(1))},
 	{"members-3", inTurn(probes(3))},
 	{"members-12", inTurn(probes(12))},
@@ -26,7 +26,7 @@ var scenes = []scene{
 	{"promotion-3", compareTimes(3, mistakenPromotion)},
 	{"promotion-12", compareTimes(12, mistakenPromotion)},
 	{"failover-3", compareTimes(3, failover)},
-}
+}, spreadScenes()...)
 
 // arms has one value for this tree and one for the last release.
 type arms[T any] struct{ present, released T }
