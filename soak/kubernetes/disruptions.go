@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/try"
 )
 
@@ -16,6 +17,8 @@ const (
 	evictionFormat = `{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": %q}}`
 	// budgetRefusal is in the API server's answer to an eviction that the PodDisruptionBudget forbids.
 	budgetRefusal = "disruption budget"
+	// findingBrokenConnections is how long a pool may take to use each of its connections to a pod that is gone.
+	findingBrokenConnections = 3 * time.Second
 )
 
 // evict does to one pod what kubectl drain does. An open transaction keeps that pod running while the operator looks into it.
@@ -77,9 +80,19 @@ func (l *lab) expectAnswer(ctx context.Context, p pod, word string, args ...stri
 // forceDelete removes a pod at once, so its successor starts while the old process may still run.
 func (l *lab) forceDelete(ctx context.Context) {
 	victim := l.pods.members()[0]
-	l.kubectl(ctx, "delete", "pod", victim.name(), "--force", "--grace-period=0", "--wait=false")
-	await(ctx, patience, "the process of "+victim.name()+" has ended", func() bool { return !answersHTTP(ctx, victim) })
+	l.whileStopping(func() {
+		l.kubectl(ctx, "delete", "pod", victim.name(), "--force", "--grace-period=0", "--wait=false")
+		await(ctx, patience, "the process of "+victim.name()+" has ended", func() bool { return !answersHTTP(ctx, victim) })
+		try.To(poll.For(ctx, findingBrokenConnections))
+	})
 	l.awaitPods(ctx, victim)
+}
+
+// whileStopping records the time that stop takes as the stage's shutdown.
+func (l *lab) whileStopping(stop func()) {
+	began := time.Now()
+	stop()
+	l.record.noteShutdown(period{began, time.Now()})
 }
 
 func answersHTTP(ctx context.Context, member pod) bool {

@@ -49,7 +49,7 @@ func (l *lab) promoteStandby(ctx context.Context) {
 // lost when it is rebuilt.
 func (l *lab) failOver(ctx context.Context) {
 	old := l.primary
-	l.whilePrimaryStops(func() { l.control(ctx, old, "stop") })
+	l.whileStopping(func() { l.control(ctx, old, "stop") })
 	l.promoteStandby(ctx)
 	l.control(ctx, old, "start")
 	l.awaitServed(ctx)
@@ -62,7 +62,7 @@ func (l *lab) failOver(ctx context.Context) {
 func (l *lab) movePrimary(ctx context.Context) {
 	old := l.pods.named(l.primary)
 	isReplaced := func() bool { return l.pods.named(l.primary).Metadata.UID != old.Metadata.UID }
-	l.whilePrimaryStops(func() {
+	l.whileStopping(func() {
 		l.kubectl(ctx, "delete", "pod", l.primary, "--wait=false")
 		await(ctx, patience, "the primary's pod is gone", isReplaced)
 	})
@@ -74,10 +74,4 @@ func (l *lab) movePrimary(ctx context.Context) {
 		l.redirect(ctx, standby)
 	}
 	l.awaitStandbys(ctx)
-}
-
-func (l *lab) whilePrimaryStops(stop func()) {
-	began := time.Now()
-	stop()
-	l.record.noteShutdown(period{began, time.Now()})
 }

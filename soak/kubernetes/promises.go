@@ -31,8 +31,11 @@ var (
 	// alerts could fire. With the chart's own times, one that is pending could go on to fire.
 	unnoticedChange = promise{mayNotPend: []string{"FencepostWriteSettingsDiffer", "FencepostSettingsDiffer"}}
 
-	// endsSessions is that of pods that get no time to drain, or have no other pod to send their clients to.
+	// endsSessions is that of pods that have no other pod to send their clients to.
 	endsSessions = promise{failures: anyRequest}
+
+	// losesOnePod is that of a pod that gets no time to drain. The others must serve all requests once it is gone.
+	losesOnePod = promise{failures: requestsDuringShutdown}
 
 	// waitsForPromotion lets the requests fail that were under way when the primary stopped. Later ones must wait for the next primary.
 	waitsForPromotion = promise{failures: requestsDuringShutdown}
@@ -49,7 +52,7 @@ func (p period) overlaps(other period) bool {
 
 func (p period) length() time.Duration { return p.to.Sub(p.from) }
 
-// excuses reports whether a request was allowed to fail. The shutdown is that of the primary, or the zero value.
+// excuses reports whether a request was allowed to fail. The shutdown is that of the primary or a pod, or the zero value.
 func (p promise) excuses(failed request, shutdown period) bool {
 	switch p.failures {
 	case anyRequest:

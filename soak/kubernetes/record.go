@@ -39,7 +39,7 @@ type result struct {
 	requests       int
 	longestRequest time.Duration
 	failed         []request
-	shutdown       period // of the primary, unless Fencepost was told of it
+	shutdown       period // of the primary or a pod, unless that was planned
 	alerts         []alert
 	findings       []string // problems under any promise
 }

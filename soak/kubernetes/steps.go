@@ -23,7 +23,7 @@ var allStages = []stage{
 	{"hosts", "hosts", unnoticedChange, (*lab).addHost},
 	{"scale", "scale", unnoticed, (*lab).scaleUpAndDown},
 	{"evict", "evict", unnoticed, (*lab).evict},
-	{"force-delete", "force-delete", endsSessions, (*lab).forceDelete},
+	{"force-delete", "force-delete", losesOnePod, (*lab).forceDelete},
 	{"force-delete", "switchover", unnoticed, (*lab).switchOver},
 	{"delete-all", "delete-all", endsSessions, (*lab).deleteAll},
 	{"failover", "failover", waitsForPromotion, (*lab).failOver},
