@@ -13,13 +13,14 @@ import (
 	"fencepost/soak/rig/product"
 )
 
-// TestRun plays two cells on real servers and looks at what is left of them.
+// TestRun plays two cells on real servers and looks at what is left of them. The event is a crash, because a fast machine ends a
+// switchover before it counts as a time without a writer.
 func TestRun(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
 	var out strings.Builder
 	o := DefaultOptions()
-	o.Events, o.Arms, o.PerEvent, o.Short = []string{world.KindSwitchover}, []string{arm.Fencepost, arm.Direct}, 1, true
+	o.Events, o.Arms, o.PerEvent, o.Short = []string{world.KindCrash}, []string{arm.Fencepost, arm.Direct}, 1, true
 	o.Clients, o.Before, o.OutDir, o.Out = 6, 500*time.Millisecond, t.TempDir(), &out
 	o.Binary = product.Prebuilt()
 	r, err := Run(ctx, o)
