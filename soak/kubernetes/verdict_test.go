@@ -12,7 +12,7 @@ import (
 
 func seconds(from, to int64) period { return period{time.Unix(from, 0), time.Unix(to, 0)} }
 
-// sample is a stage in which all went well. Its primary stopped between the seconds 10 and 12.
+// sample is a stage in which all went well. Its primary or a pod stopped between the seconds 10 and 12.
 type sample struct {
 	*record
 	book  *ledger.Book
@@ -52,8 +52,8 @@ func allStagesBut(names ...string) (others []string) {
 
 func TestVerdictCatchesEachFault(t *testing.T) {
 	always := allStagesBut()
-	unlessSessionsEnd := allStagesBut("force-delete", "delete-all")
-	unlessPrimaryStops := allStagesBut("force-delete", "delete-all", "failover", "move")
+	unlessSessionsEnd := allStagesBut("delete-all")
+	unlessSomethingStops := allStagesBut("force-delete", "delete-all", "failover", "move")
 	for _, c := range []struct {
 		name     string
 		fault    func(sample)
@@ -62,8 +62,8 @@ func TestVerdictCatchesEachFault(t *testing.T) {
 	}{
 		{"none", func(sample) {}, nil, ""},
 		{"failure before the shutdown", failing(seconds(8, 9)), unlessSessionsEnd, "1 requests failed"},
-		{"failure at its start", failing(seconds(9, 11)), unlessPrimaryStops, "broken"},
-		{"failure at its end", failing(seconds(11, 13)), unlessPrimaryStops, "broken"},
+		{"failure at its start", failing(seconds(9, 11)), unlessSomethingStops, "broken"},
+		{"failure at its end", failing(seconds(11, 13)), unlessSomethingStops, "broken"},
 		{"failure after it", failing(seconds(13, 14)), unlessSessionsEnd, "broken"},
 		{"lost write", func(s sample) { delete(s.found, s.write) }, always, string(ledger.Lost)},
 		{"doubled write", func(s sample) { s.found[s.write] = ledger.Rows{Count: 2, Of: 1} }, always, string(ledger.Doubled)},
