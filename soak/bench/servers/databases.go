@@ -76,7 +76,7 @@ func (s spread) play(ctx context.Context, l *beside.Lab, binaries arms[string]) 
 	for range s.members {
 		addr, process := l.StartPgBouncer(ctx, pgbouncer.Config{Server: bouncers.server.Primary().Addr(), Database: "*", User: app, Password: app,
 			More: "pool_mode = transaction\nmax_client_conn = 1000\n"})
-		defer process.Kill()
+		defer process.Kill() //nolint:errcheck // How it ends is not measured.
 		bouncers.addrs = append(bouncers.addrs, addr)
 	}
 	sides = append(sides, bouncers)
