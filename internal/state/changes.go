@@ -50,13 +50,13 @@ func (p Pins) String() string {
 type Changes struct {
 	Asked Question // last
 
-	does      sqltext.Does
-	names     []string // of settings that may have another value now
-	reset     []string // of settings whose last statement is a reset
-	suspects  []string // of settings that code may have set
-	functions []string // called, whose sources may have others
-	guesses   []string // what may be names of custom settings
-	mayLock   bool     // code has run that takes an advisory lock
+	does       sqltext.Does
+	names      []string // of settings that may have another value now
+	resetNames []string // of settings whose last statement is a reset
+	suspects   []string // of settings that code may have set
+	functions  []string // called, whose sources may have others
+	guesses    []string // what may be names of custom settings
+	mayLock    bool     // code has run that takes an advisory lock
 
 	discards  discards
 	resets    codeResets
@@ -73,14 +73,14 @@ func (c *Changes) Add(r *sqltext.Report, tracked func(name string) bool) {
 			c.note(sqltext.Sticks)
 		} else if !tracked(name) {
 			c.names = sqltext.Note(c.names, name)
-			c.reset = without(c.reset, name)
+			c.resetNames = without(c.resetNames, name)
 			c.resets.forget(name)
 			c.discards.isFollowed = true
 		}
 	}
 	for _, name := range r.ResetNames {
 		if !tracked(name) {
-			c.reset = sqltext.Note(c.reset, name)
+			c.resetNames = sqltext.Note(c.resetNames, name)
 		}
 	}
 	for _, name := range r.Functions {
@@ -90,7 +90,7 @@ func (c *Changes) Add(r *sqltext.Report, tracked func(name string) bool) {
 	if len(c.names) >= sqltext.MaxNamed || len(r.Names) >= sqltext.MaxNamed {
 		c.note(sqltext.Sticks)
 	}
-	if len(c.reset) >= sqltext.MaxNamed || len(r.ResetNames) >= sqltext.MaxNamed {
+	if len(c.resetNames) >= sqltext.MaxNamed || len(r.ResetNames) >= sqltext.MaxNamed {
 		c.note(sqltext.ResetsAll)
 	}
 }
@@ -185,7 +185,8 @@ func (c *Changes) Question(kept Kept, in Circumstances) (q Question) {
 	// A value asked for by name may be the server's own, after a SET that was refused or reset: the role may be unable to set it elsewhere.
 	mayBeRefused := in.Undone && slices.ContainsFunc(c.names, declared)
 	mayHaveSettings := had || len(c.names) > 0 || len(c.suspects) > 0
-	q.settings = c.May(sqltext.Hidden) || mayHaveSettings && c.hasUnclearReset(in.Undone) || mayBeRefused
+	mayHaveLostAny := mayHaveSettings && c.hasUnclearReset(in.Undone)
+	q.settings = c.May(sqltext.Hidden) || mayHaveLostAny || mayBeRefused
 	q.settings = q.settings || c.mayHaveReset(kept.Startup)
 	q.Things = c.does&(sqltext.Keeps|sqltext.Hidden) != 0 || kept.Pins&^Fixed != 0 && c.does&(sqltext.Frees|sqltext.Resets|sqltext.ResetsAll) != 0
 	expectsLocks := c.mayLock || q.Things && kept.Pins&Locks != 0
@@ -203,7 +204,7 @@ func (c *Changes) Question(kept Kept, in Circumstances) (q Question) {
 		parts = append(parts, settingsQuery(in.Privileges))
 		names = append(customNames(kept.Settings, names), role)
 	default:
-		for _, name := range c.reset {
+		for _, name := range c.resetNames {
 			if _, isKept := kept.Settings.Value(name); isKept || slices.Contains(names, name) {
 				q.TriesResets = true
 				parts = append(parts, resetQuery(name))
@@ -230,7 +231,8 @@ func (c *Changes) Question(kept Kept, in Circumstances) (q Question) {
 // every reset, because the server may refuse resetQuery too.
 func (c *Changes) hasUnclearReset(undone bool) bool {
 	isUnknown := func(name string) bool { return name == "" || !ASCII(name) }
-	return c.May(sqltext.ResetsAll) || undone && c.May(sqltext.Resets) || slices.ContainsFunc(c.reset, isUnknown)
+	mayHaveFailed := undone && c.May(sqltext.Resets)
+	return c.May(sqltext.ResetsAll) || mayHaveFailed || slices.ContainsFunc(c.resetNames, isUnknown)
 }
 
 func without(names []string, name string) []string {
@@ -353,7 +355,7 @@ func (a *Answer) Pins() Pins { return a.pins }
 func (c *Changes) After(kept Kept, q Question, a *Answer, tracked func(name string) bool) Kept {
 	var list []Setting
 	if !q.settings {
-		asked := slices.Concat(c.names, c.suspects, c.reset)
+		asked := slices.Concat(c.names, c.suspects, c.resetNames)
 		list = slices.DeleteFunc(kept.Settings.List(), func(x Setting) bool { return slices.Contains(asked, x.Name) })
 	}
 	// No role is the usual state of a login. It goes along only where the client has asked for it.
