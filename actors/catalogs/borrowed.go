@@ -65,6 +65,7 @@ func (c *borrowed) Read(p []byte) (int, error) {
 
 func (c *borrowed) Close() error {
 	c.end(net.ErrClosed)
+	c.send(giveBack{})
 	return nil
 }
 

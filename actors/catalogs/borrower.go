@@ -1,6 +1,7 @@
 package catalogs
 
 import (
+	"context"
 	"errors"
 	"time"
 
@@ -16,8 +17,9 @@ import (
 	"fencepost/internal/wire"
 )
 
-// Where the number of server connections has a hard limit, a reader takes its turn in the pool as a client does. A pool's connection
-// can be used only on its event loop. So a borrower holds it there, and passes the bytes to and from the reader.
+// A reader borrows an idle connection for a short check. Where the number of server connections has a hard limit, it takes its turn in the
+// pool for any read, as a client does. A pool's connection can be used only on its event loop. So a borrower holds it there, and passes the
+// bytes to and from the reader.
 
 const (
 	// checkoutLimit is how long a borrower waits in the pool's queue.
@@ -26,21 +28,26 @@ const (
 	maxUnread = 256 << 10
 )
 
-var errNoAnswer = errors.New("the pool has not answered")
+var (
+	errNoAnswer = errors.New("the pool has not answered")
+	errNoneIdle = errors.New("the pool has no idle connection")
+)
 
-// borrow returns a connection of the pool. It goes back when the reader stops.
-func (r *reader) borrow(self actor.Context) (*side.Conn, error) {
+// borrow starts b and returns its connection, which works until ctx ends. It goes back when it is closed, or when the reader stops.
+func (r *reader) borrow(ctx context.Context, self actor.Context, b *borrower) (*side.Conn, error) {
 	deliveries := make(chan delivery, 1)
-	produce := func() actor.Actor { return &borrower{pool: r.Pool, deliveries: deliveries} }
+	b.deliveries = deliveries
+	produce := func() actor.Actor { return b }
 	newMailbox := func() actor.Mailbox { return r.Pool.Loop.NewMailbox() }
 	pid := self.Spawn(strategy.Props(produce, actor.WithDispatcher(r.Pool.Loop), actor.WithMailbox(newMailbox)))
-	// The end of r.ctx must not end this wait, because nobody would give back a connection that is granted later.
+	root := self.ActorSystem().Root // pgconn may close the connection on another goroutine.
+	// The end of ctx must not end this wait, because nobody would give back a connection that is granted later.
 	select {
 	case d := <-deliveries:
 		if d.err != nil {
 			return nil, d.err
 		}
-		return newBorrowed(r.ctx, func(m any) { self.Send(pid, m) }, deliveries)
+		return newBorrowed(ctx, func(m any) { root.Send(pid, m) }, deliveries)
 	case <-time.After(2 * checkoutLimit): // the pool is gone
 	case <-r.shutdown:
 	}
@@ -49,7 +56,9 @@ func (r *reader) borrow(self actor.Context) (*side.Conn, error) {
 
 // borrower is the actor on the pool's event loop.
 type borrower struct {
-	pool       Pool
+	pool Pool
+	// idleAt is the host at which only an idle connection will do. If it is empty, the borrower waits in the pool's queue.
+	idleAt     string
 	deliveries chan<- delivery
 	root       *actor.RootContext
 
@@ -72,6 +81,8 @@ func (b *borrower) Receive(ctx actor.Context) {
 	case *lane.Refused:
 		b.isWaiting = false
 		b.deliveries <- delivery{err: m.Err}
+	case *lane.NoneIdle:
+		b.deliveries <- delivery{err: errNoneIdle}
 	case *lane.Superseded:
 		b.ServerLost(pgerr.Superseded(m.Why))
 	case sendQuery:
@@ -82,6 +93,8 @@ func (b *borrower) Receive(ctx actor.Context) {
 	case wantBytes:
 		b.isAskedFor = true
 		b.deliver()
+	case giveBack:
+		b.giveBack()
 	case *actor.Stopping:
 		if b.isWaiting {
 			b.root.Send(b.pool.Lane, &lane.Abandon{Checkout: &b.checkout})
@@ -91,6 +104,10 @@ func (b *borrower) Receive(ctx actor.Context) {
 }
 
 func (b *borrower) checkOut(self *actor.PID) {
+	if b.idleAt != "" {
+		b.root.Send(b.pool.Lane, &lane.Borrow{From: self, Host: b.idleAt})
+		return
+	}
 	b.checkout = lane.Checkout{From: self, Target: b.pool.Target, IsOptional: true}
 	b.checkout.Enqueued = b.pool.Loop.Clock().Now()
 	b.checkout.Deadline = b.checkout.Enqueued.Add(checkoutLimit)
@@ -99,14 +116,18 @@ func (b *borrower) checkOut(self *actor.PID) {
 }
 
 func (b *borrower) granted(granted *backend.Backend) {
-	if !granted.Resting() { // it has died while the grant was on its way
+	switch {
+	case granted.Resting():
+		b.isWaiting = false
+		b.backend = granted
+		granted.Serve(b, nil)
+		b.deliveries <- delivery{}
+	case b.isWaiting: // it has died while the grant was on its way
 		b.root.Send(b.pool.Lane, &lane.Spoiled{Backend: granted, Checkout: &b.checkout})
-		return
+	default:
+		b.root.Send(b.pool.Lane, &lane.Checkin{Backend: granted, Condition: pool.Broken})
+		b.deliveries <- delivery{err: errNoneIdle}
 	}
-	b.isWaiting = false
-	b.backend = granted
-	granted.Serve(b, nil)
-	b.deliveries <- delivery{}
 }
 
 func (b *borrower) deliver() {

@@ -14,7 +14,7 @@ type Read struct {
 	Ticket watch.Ticket
 	// Server is where a connection of the reader's own logs in.
 	Server backend.Target
-	// Pool lends a connection if the server has no room for another, or if MustBorrow is set.
+	// Pool lends a connection for a short check, if the server has no room for another, or if MustBorrow is set.
 	Pool       Pool
 	MustBorrow bool
 }
@@ -33,6 +33,7 @@ type Vacate struct{ Which func(database string) bool }
 type (
 	sendQuery []byte
 	wantBytes struct{}
+	giveBack  struct{}
 )
 
 type delivery struct {

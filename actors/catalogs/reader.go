@@ -13,17 +13,12 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/internal/auth"
 	"fencepost/internal/catalog"
-	"fencepost/internal/catalog/watch"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/side"
 )
 
-const (
-	// loginCost is about what a server spends on the start and the end of a connection.
-	loginCost = 15 * time.Millisecond
-	// maxFailureCost bounds what a failed read is charged. Its duration may have been a wait for a server that was gone.
-	maxFailureCost = time.Second
-)
+// maxFailureCost bounds what a failed read is charged. Its duration may have been a wait for a server that was gone.
+const maxFailureCost = time.Second
 
 var errAnalysisFailed = errors.New("internal error in the analysis of the catalog")
 
@@ -42,7 +37,7 @@ func (r *reader) Receive(self actor.Context) {
 	if _, started := self.Message().(*actor.Started); !started {
 		return
 	}
-	r.read(self, r.Ticket)
+	r.read(self)
 	// DDL may have passed meanwhile. If it was the last step of a migration, no session will ask for another read soon.
 	if catalogWatch := r.Ticket.Watch(); catalogWatch.IsOutdated() && r.ctx.Err() == nil {
 		if ticket, isDue := catalogWatch.Take(time.Now(), r.Server.Host); isDue {
@@ -55,18 +50,25 @@ func (r *reader) Receive(self actor.Context) {
 }
 
 // read ends the ticket, also if the analysis panics.
-func (r *reader) read(self actor.Context, ticket watch.Ticket) {
+func (r *reader) read(self actor.Context) {
 	var found *catalog.Catalog
-	var cost time.Duration
+	var took time.Duration
 	err := errAnalysisFailed
-	defer func() { ticket.Done(time.Now(), found, cost, err) }()
-	found, cost, err = r.connectAndRead(self)
+	defer func() { r.Ticket.Done(time.Now(), found, took, err) }()
+	found, took, err = r.connectAndRead(self)
 }
 
 func (r *reader) connectAndRead(self actor.Context) (*catalog.Catalog, time.Duration, error) {
+	if r.Ticket.IsShortCheck {
+		last := r.Ticket.Watch().Last()
+		if isUnchanged, took := r.checkOnIdleConnection(self, last); isUnchanged {
+			return last, took, nil
+		}
+	}
 	if r.MustBorrow {
 		return r.borrowAndRead(self)
 	}
+	r.Ticket.HasLoggedIn = true
 	conn, err := backend.OpenSide(r.ctx, r.dialer, r.Server)
 	if auth.IsPasswordRefused(err) && !auth.IsPasswordWithheld(err) {
 		r.log.Warn().Str("database", r.Server.Database).Str("user", r.Server.User).Str("host", r.Server.Host).Err(err).
@@ -77,14 +79,13 @@ func (r *reader) connectAndRead(self actor.Context) (*catalog.Catalog, time.Dura
 		return r.borrowAndRead(self)
 	}
 	if err != nil {
-		return nil, loginCost, fmt.Errorf("connect: %w", err)
+		return nil, 0, fmt.Errorf("connect: %w", err)
 	}
-	found, cost, err := r.readFrom(conn)
-	return found, loginCost + cost, err
+	return r.readFrom(conn)
 }
 
 func (r *reader) borrowAndRead(self actor.Context) (*catalog.Catalog, time.Duration, error) {
-	conn, err := r.borrow(self)
+	conn, err := r.borrow(r.ctx, self, &borrower{pool: r.Pool})
 	if err != nil {
 		return nil, 0, fmt.Errorf("get a connection of the pool: %w", err)
 	}

@@ -20,6 +20,9 @@ const prologue = `SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY /* 
 	`set_config('work_mem', '32MB', true), set_config('client_min_messages', 'warning', true), ` +
 	`CASE WHEN current_setting('transaction_timeout', true) <> '0' THEN set_config('transaction_timeout', '0', true) END;`
 
+// waitForNoLock has the shortest limit there is, because 0 means none.
+const waitForNoLock = `SET LOCAL lock_timeout = '1ms';`
+
 // epilogue shows that the answer is whole, and has the microseconds that it took the server.
 const epilogue = `SELECT 'Z', (1e6 * date_part('epoch', clock_timestamp() - statement_timestamp()))::int8`
 

@@ -38,7 +38,7 @@ func Read(server Connection, last *Catalog, o Options) (c *Catalog, serverTime t
 	o.ForReads = o.ForReads || last.forReads()
 	v := visit{server: server, options: o, last: &snapshot{}}
 	var found *snapshot
-	if last != nil && last.snapshot != nil && last.forReads() == o.ForReads {
+	if last.canBeUpdated(o) {
 		v.last = last.snapshot
 		found, err = v.fetchChanges()
 	} else {
@@ -59,6 +59,25 @@ func Read(server Connection, last *Catalog, o Options) (c *Catalog, serverTime t
 		return nil, v.serverTime, ErrTooLarge
 	}
 	return c, v.serverTime, err
+}
+
+// IsUnchanged reports whether Read would return last. It asks only for the checksums, and gives up at once if a system catalog is locked,
+// so it suits a connection that clients may need. After any error it reports false. It blocks as Read does.
+func IsUnchanged(server Connection, last *Catalog, o Options) (isUnchanged bool, serverTime time.Duration) {
+	o.ForReads = o.ForReads || last.forReads()
+	if !last.canBeUpdated(o) || !o.allow(last.Bytes()) {
+		return false, 0
+	}
+	check := newResponse(last.snapshot, nil, o)
+	if check.receive(server, prologue+waitForNoLock+sourceQuery+checksumQuery(everything, o)+epilogue) != nil {
+		return false, 0
+	}
+	return last.snapshot.matches(check) && check.login == last.LoginSettings, check.serverTime
+}
+
+// canBeUpdated reports whether a read with these options need fetch only what has changed since c, which may be nil.
+func (c *Catalog) canBeUpdated(o Options) bool {
+	return c != nil && c.snapshot != nil && c.forReads() == o.ForReads
 }
 
 func (c *Catalog) forReads() bool { return c != nil && c.choice != nil }

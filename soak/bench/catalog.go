@@ -12,10 +12,10 @@ import (
 )
 
 // Fencepost's copy of the catalog expires while the other arms are measured. A process that is in use has a current one, and reads it
-// again every five seconds.
+// again every nine seconds.
 
 const (
-	secondsBetweenCatalogReads = 5
+	secondsBetweenCatalogReads = 9
 	// catalogWait is all that an arm is given, because some settings keep Fencepost from reading any catalog.
 	catalogWait = 2 * time.Second
 )

@@ -125,6 +125,8 @@ type Machine struct {
 	retiring int // slots that are marked so
 	extras   int // likewise
 
+	loan loan
+
 	cfg     Config
 	waiters list
 	idle    []*Slot // oldest first

@@ -163,6 +163,8 @@ func (m *Machine) checkin(now mono.Time, s *Slot, c Condition) {
 		return
 	}
 	switch {
+	case s == m.loan.slot:
+		m.endLoan(now, c)
 	case c == Broken:
 		m.close(now, s, WhyBroken)
 	case c == Dirty:
@@ -319,6 +321,9 @@ func (m *Machine) remove(s *Slot) {
 	}
 	if s.isExtra {
 		m.extras--
+	}
+	if s == m.loan.slot {
+		m.loan = loan{}
 	}
 	m.counts[s.state]--
 	s.state = 0

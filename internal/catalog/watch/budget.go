@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -19,8 +20,6 @@ var (
 	calmRate  = rate{1.5, time.Minute}
 	// inspectionRate bounds the inspections on one server that MaySkipInspection can leave out.
 	inspectionRate = rate{0.1, 2 * time.Minute}
-	// databaseRate bounds the routine reads of one database. Beyond it, the database's interval is stretched.
-	databaseRate = rate{1, 25 * time.Second}
 	// inVainRate bounds the reads of one database that follow a Suspect and find no change.
 	inVainRate = rate{1, 10 * time.Second}
 )
@@ -28,11 +27,10 @@ var (
 const (
 	// maxReadsAtOnce is for each server. It is more than one, so that a huge database does not hold up the others.
 	maxReadsAtOnce = 2
-	// inspectionCost is less than what the inspection of a session costs a server, and leastReadCost about what the smallest read does.
-	inspectionCost, leastReadCost = 2 * time.Millisecond, 20 * time.Millisecond
-	// maxCalmCharge is how much a read that finds changes counts against calmRate. The first read of a huge database would
-	// otherwise use up many minutes of it.
-	maxCalmCharge = 200 * time.Millisecond
+	// inspectionCost is less than what the inspection of a session costs a server.
+	inspectionCost = 2 * time.Millisecond
+	// loginCost is about what a server spends on the start and the end of a connection.
+	loginCost = 15 * time.Millisecond
 	// warnAgainAfter is how long a server must have had enough budget before a shortage is logged again.
 	warnAgainAfter = time.Hour
 )
@@ -45,6 +43,26 @@ func (a *account) charge(r rate, began time.Time, cost time.Duration) {
 }
 
 func (a *account) isOverdrawn(now time.Time) bool { return a.paidAt.After(now) }
+
+// readTimes are the durations of a database's last reads, the oldest first.
+type readTimes []time.Duration
+
+// keptReadTimes is how many reads in a row must be slow before the database counts as expensive.
+const keptReadTimes = 4
+
+func (r readTimes) with(took time.Duration) readTimes {
+	all := append(slices.Clip(r), took)
+	return all[max(len(all)-keptReadTimes, 0):]
+}
+
+// work estimates the CPU time of a read. A server tells only the elapsed time, which includes its waits for a processor. Such waits
+// can only add to it, so the shortest read is nearest to the truth.
+func (r readTimes) work() time.Duration {
+	if len(r) == 0 {
+		return 0
+	}
+	return slices.Min(r)
+}
 
 // server is the budget that all databases of one server share.
 type server struct {
@@ -100,14 +118,11 @@ func (s *server) noteRefusal(now time.Time) {
 	s.lastRefusal = now
 }
 
-func (s *server) finish(t Ticket, cost time.Duration, foundNoChange bool) {
+func (s *server) finish(t Ticket, cost time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.reads--
 	s.total.charge(totalRate, t.began, cost)
-	if !foundNoChange {
-		cost = min(cost, maxCalmCharge)
-	}
 	if t.isRoutine {
 		s.calm.charge(calmRate, t.began, cost)
 	}

@@ -51,6 +51,47 @@ func TestDatabasesShareTheBudgetOfTheirServer(t *testing.T) {
 	}
 }
 
+// On a server that is short of CPU, most reads wait for a processor for many times as long as they work.
+func TestWaitsOfABusyServerUseNoBudget(t *testing.T) {
+	took := []time.Duration{3 * time.Millisecond, 180 * time.Millisecond, 30 * time.Millisecond, 90 * time.Millisecond}
+	var log bytes.Buffer
+	r, c := NewRegistry(10*time.Second, zerolog.New(&log)), with(t, "")
+	var watches []*Watch
+	for i := range 20 {
+		watches = append(watches, r.Watch("main", fmt.Sprint(i)))
+	}
+	for now := start; now.Before(at(600)); now = now.Add(100 * time.Millisecond) {
+		for _, w := range watches {
+			if ticket, ok := w.Take(now, host); ok {
+				done(ticket, c, took[w.reads%uint64(len(took))], nil)
+			}
+			if w.Known(mono.Of(now)) == nil || w.interval() != 10*time.Second {
+				t.Fatalf("after %s a catalog has expired, or has the interval %s", now.Sub(start), w.interval())
+			}
+		}
+	}
+	if log.Len() > 0 {
+		t.Error(&log)
+	}
+}
+
+func TestOnlyAQuickReadWithoutDDLIsAShortCheck(t *testing.T) {
+	w, c := newWatch(), with(t, "")
+	for i, step := range []struct {
+		followsDDL, isShort bool
+		took                time.Duration
+	}{{took: time.Second}, {took: time.Millisecond}, {isShort: true}, {followsDDL: true}} {
+		if step.followsDDL {
+			w.Outdate()
+		}
+		ticket := take(t, w, float64(9*i))
+		if ticket.IsShortCheck != step.isShort {
+			t.Errorf("read %d: IsShortCheck is %v", i, ticket.IsShortCheck)
+		}
+		done(ticket, c, step.took, nil)
+	}
+}
+
 func TestInspectionsAreSkippedOnlyBeyondTheirBudget(t *testing.T) {
 	w, c := newWatch(), with(t, "")
 	skipped := func(seconds float64) (n int) {

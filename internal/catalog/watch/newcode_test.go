@@ -13,7 +13,7 @@ func TestOldDiscoveriesAreMerged(t *testing.T) {
 	w := newWatch()
 	done(take(t, w, 0), with(t, "SELECT 1"), 0, nil)
 	for i := 1; i <= 2*maxDiscoveries; i++ {
-		done(take(t, w, float64(6*i)), with(t, fmt.Sprintf("SET app.n%d = 1", i)), 0, nil)
+		done(take(t, w, float64(9*i)), with(t, fmt.Sprintf("SET app.n%d = 1", i)), 0, nil)
 	}
 	all := w.DiscoveriesAfter(mono.Of(start))
 	if len(all) != maxDiscoveries {

@@ -20,6 +20,8 @@ const (
 	seldomIntervals = 10
 	// maxAge is the age from which an expired catalog saves no inspection, and its next read is urgent.
 	maxAge = time.Hour
+	// maxShortCheck is the longest time for which a client may usually have to wait for a check on a connection of its pool.
+	maxShortCheck = 50 * time.Millisecond
 )
 
 // Ticket is the right to read a catalog once. It must end with one call of Done.
@@ -30,6 +32,10 @@ type Ticket struct {
 	outdatings uint64
 	// isRoutine is false for the first read, after DDL, and for a read that saves the server more time than it takes.
 	isRoutine bool
+	// IsShortCheck says that the read is expected to find no change, and to be quick.
+	IsShortCheck bool
+	// HasLoggedIn is set by a reader that has opened a connection.
+	HasLoggedIn bool
 }
 
 // Take returns a ticket if a read is due, and the budget of the server at host allows it.
@@ -51,8 +57,9 @@ func (w *Watch) Take(now time.Time, host string) (t Ticket, ok bool) {
 	defer w.publish()
 	t = Ticket{watch: w, server: w.registry.server(host), began: now, outdatings: w.outdatings}
 	isFirst := w.reads == 0 && w.err == nil
-	paysForItself := time.Duration(w.inspections.Load())*inspectionCost >= max(w.cost, leastReadCost)
+	paysForItself := time.Duration(w.inspections.Load())*inspectionCost >= loginCost+w.times.work()
 	t.isRoutine = !isFirst && !w.isOutdated && !paysForItself
+	t.IsShortCheck = w.last != nil && !w.isOutdated && w.times.work() <= maxShortCheck
 	// Without this, the same few databases could get all routine reads.
 	hasWaitedLong := w.last != nil && now.Sub(w.began) >= maxAge
 	if !t.server.admit(now, !t.isRoutine || hasWaitedLong) {
@@ -103,8 +110,8 @@ func (t Ticket) Options() catalog.Options {
 	return catalog.Options{ForReads: t.watch.forReads.Load(), MaxBytes: t.watch.registry.roomFor(t.watch, t.began)}
 }
 
-// Done ends a read with a catalog or an error. cost is the server's time for it. It should not be called on an event loop.
-func (t Ticket) Done(now time.Time, c *catalog.Catalog, cost time.Duration, err error) {
+// Done ends a read with a catalog or an error. took is the server's time for its queries. It should not be called on an event loop.
+func (t Ticket) Done(now time.Time, c *catalog.Catalog, took time.Duration, err error) {
 	w := t.watch
 	before := w.Last()
 	hasChanged := err == nil && c != before
@@ -112,7 +119,8 @@ func (t Ticket) Done(now time.Time, c *catalog.Catalog, cost time.Duration, err 
 	if hasChanged {
 		newCode = c.NewCodeSince(before)
 	}
-	t.server.finish(t, cost, c != nil && c == before)
+	cost := t.cost(took, err)
+	t.server.finish(t, cost)
 
 	w.registry.growing.Lock()
 	defer w.registry.growing.Unlock()
@@ -130,7 +138,7 @@ func (t Ticket) Done(now time.Time, c *catalog.Catalog, cost time.Duration, err 
 		case err != nil:
 			w.noteFailure(now, err)
 		default:
-			w.noteCatalog(t, c, cost)
+			w.noteCatalog(t, c, took, cost)
 		}
 		if !newCode.IsEmpty() {
 			w.noteDiscovery(now, newCode)
@@ -145,6 +153,18 @@ func (t Ticket) Done(now time.Time, c *catalog.Catalog, cost time.Duration, err 
 	w.registry.looked(w.key, before, c, err)
 }
 
+// cost is what the budgets are charged for a read.
+func (t Ticket) cost(took time.Duration, err error) time.Duration {
+	cost := took
+	if err == nil {
+		guard.Locked(&t.watch.mu, func() { cost = t.watch.times.with(took).work() })
+	}
+	if t.HasLoggedIn {
+		cost += loginCost
+	}
+	return cost
+}
+
 func (w *Watch) noteFailure(now time.Time, err error) {
 	w.err = err
 	w.backoff = min(max(2*w.backoff, minBackoff), maxBackoff)
@@ -155,14 +175,14 @@ func (w *Watch) noteFailure(now time.Time, err error) {
 	w.notBefore = now.Add(w.backoff)
 }
 
-func (w *Watch) noteCatalog(t Ticket, c *catalog.Catalog, cost time.Duration) {
+func (w *Watch) noteCatalog(t Ticket, c *catalog.Catalog, took, cost time.Duration) {
 	if w.isSuspected && c == w.last {
 		w.inVain.charge(inVainRate, t.began, cost)
 	}
-	if w.last != nil && !w.isOutdated {
-		// One slow read may be a server that stood still, which is no reason to know less for minutes.
-		w.routine.charge(databaseRate, t.began, min(cost, w.routineCost))
-		w.routineCost = cost
+	w.times = w.times.with(took)
+	w.leastInterval = 0
+	if c == w.last && len(w.times) == keptReadTimes {
+		w.leastInterval = intervalPerWork * w.times.work()
 	}
 	w.last = c
 	w.began = t.began

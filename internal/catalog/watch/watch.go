@@ -21,6 +21,13 @@ import (
 	"fencepost/internal/mono"
 )
 
+const (
+	// leastLead is how long before the end of its interval a catalog is read again. A pool looks once a second whether that is due.
+	leastLead = 1200 * time.Millisecond
+	// intervalPerWork keeps the checks of one database, which come after nine tenths of a long interval, at about 1 % of a core.
+	intervalPerWork = 110
+)
+
 // Watch belongs to one database on the primary of a shard, or on its standbys. A nil *Watch never knows anything, and has no read due.
 type Watch struct {
 	// NumbersAsked is set once a client has run something that calls currval or lastval.
@@ -65,11 +72,14 @@ type Watch struct {
 	notBefore    time.Time
 	backoff      time.Duration
 	countedSince time.Time
-	// cost is the server's time for the last read, and routineCost that for the last one which no DDL had caused.
-	cost, routineCost time.Duration
-	routine, inVain   account
-	reads             uint64
-	err               error
+	times        readTimes
+	// cost is what the last read was charged.
+	cost time.Duration
+	// leastInterval is 0 after a read that has found changes, because its time says little about that of a check.
+	leastInterval time.Duration
+	inVain        account
+	reads         uint64
+	err           error
 }
 
 // view is what sessions read without the mutex.
@@ -146,7 +156,7 @@ func (w *Watch) HasFailed() bool {
 // Interval is catalog_interval. w must not be nil.
 func (w *Watch) Interval() time.Duration { return time.Duration(w.registry.interval.Load()) }
 
-// Due reports whether a read is wanted, which it is from half the interval on, and after DDL.
+// Due reports whether a read is wanted, which it is towards the end of the interval, and after DDL.
 func (w *Watch) Due(now mono.Time) bool {
 	if w == nil {
 		return false
@@ -190,7 +200,12 @@ func (w *Watch) Suspect(now time.Time) bool {
 
 // interval is how long the last catalog is trusted. That is longer than the setting if this database's reads are expensive.
 func (w *Watch) interval() time.Duration {
-	return max(w.Interval(), 2*later(w.routine.paidAt, w.began).Sub(w.began))
+	return max(w.Interval(), w.leastInterval)
+}
+
+// lead is the time that a read has to end before the last catalog expires.
+func lead(interval time.Duration) time.Duration {
+	return min(max(interval/10, leastLead), interval/2)
 }
 
 func (w *Watch) publish() {
@@ -204,7 +219,7 @@ func (w *Watch) publish() {
 	}
 	if w.last != nil && !w.isOutdated {
 		v.until = v.began.Add(w.interval())
-		v.due = v.began.Add(w.interval() / 2)
+		v.due = v.until.Add(-lead(w.interval()))
 	}
 	if !w.reading.IsZero() {
 		v.due = mono.Of(w.reading).Add(overdueAfter)

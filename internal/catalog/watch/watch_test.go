@@ -67,11 +67,12 @@ func TestLookHoldsForTheInterval(t *testing.T) {
 	ticket := take(t, w, 0)
 	is(t, w, 1, "")
 	done(ticket, c, time.Millisecond, nil)
-	is(t, w, 4.9, "known")
-	is(t, w, 5, "known due")
+	is(t, w, 8.7, "known")
+	is(t, w, 8.8, "known due")
 	is(t, w, 10, "due")
 	is(t, w.Standby(), 1, "due")
 	w.registry.SetInterval(2 * time.Second)
+	is(t, w, 1, "known due")
 	is(t, w, 2, "due")
 	is(t, nil, 0, "")
 }
@@ -106,7 +107,7 @@ func TestFailedAndAbandonedLooks(t *testing.T) {
 	if w.Last() != c {
 		t.Error("an older read has replaced a newer one")
 	}
-	done(take(t, w, 36), nil, 0, errors.New("gone"))
+	done(take(t, w, 39.8), nil, 0, errors.New("gone"))
 	is(t, w, 40, "known due")
 }
 
@@ -133,7 +134,7 @@ func TestPace(t *testing.T) {
 	c := with(t, "")
 	for _, test := range []struct {
 		cost, interval time.Duration
-	}{{10 * time.Millisecond, 10 * time.Second}, {200 * time.Millisecond, 40 * time.Second}} {
+	}{{10 * time.Millisecond, 10 * time.Second}, {200 * time.Millisecond, 22 * time.Second}} {
 		w := newWatch()
 		share, unknown := spend(w, c, test.cost, false)
 		if got := w.registry.Statuses(start)[0].Interval; share > 0.0103 || unknown > 0 || got != test.interval {
@@ -148,8 +149,9 @@ func TestPace(t *testing.T) {
 		w.Outdate()
 		done(take(t, w, 0), c, 40*time.Millisecond, nil)
 	}
-	done(take(t, w, 5), c, 20*time.Second, nil) // a server that stood still
-	is(t, w, 10, "known due")
+	done(take(t, w, 9), c, 20*time.Second, nil) // a server that stood still
+	is(t, w, 18, "known due")
+	is(t, w, 19, "due")
 }
 
 func TestSuspicionInVainIsPaced(t *testing.T) {

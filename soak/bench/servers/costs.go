@@ -44,10 +44,21 @@ func observe(ctx context.Context, c *pgcluster.Cluster, f fleet, period time.Dur
 	return u
 }
 
+// readerName is the application_name of a connection that Fencepost opens to read a catalog.
+const readerName = "fencepost catalog"
+
+// isOf reports whether a line of a server's log is for an application_name. A check of the catalog counts as the reader's on any connection.
+func isOf(line, application string) bool {
+	if strings.Contains(line, "/* fencepost: catalog */") {
+		return application == readerName
+	}
+	return strings.Contains(line, " "+application+" LOG: ")
+}
+
 // rates counts what a node has logged in a second for an application_name. One query can have several statements.
 func (u usage) rates(node int, application string) (queries, statements float64) {
 	for line := range strings.Lines(u.logs[node]) {
-		if strings.Contains(line, " "+application+" LOG: ") {
+		if isOf(line, application) {
 			queries++
 			statements += float64(1 + strings.Count(strings.TrimRight(line, ";\n"), ";"))
 		}
@@ -112,7 +123,7 @@ func catalogReads(ctx context.Context, l *beside.Lab, binary string) []figure {
 	clients.add(ctx, f[0], app, insert, 0, time.Second)
 	try.To(poll.For(ctx, 30*time.Second)) // The members use up the budgets with which they start.
 	u := observe(ctx, c, f, 30*time.Second)
-	reads, statements := u.rates(0, "fencepost catalog")
+	reads, statements := u.rates(0, readerName)
 	_, pooled := u.rates(0, "client")
 	return []figure{
 		{name: "catalog statements a second", value: statements, aim: 10},

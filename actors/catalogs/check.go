@@ -1,0 +1,45 @@
+package catalogs
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/asynkron/protoactor-go/actor"
+
+	"fencepost/internal/catalog"
+	"fencepost/internal/side"
+)
+
+// Most reads find no change, and a login would cost the server several times as much as the check itself.
+
+const (
+	// idleTries and idlePause let a short statement end. The one that has found the check due usually still has the pool's connection.
+	idleTries = 4
+	idlePause = 5 * time.Millisecond
+	// checkLimit bounds the wait of a client that needs the connection. The pool then replaces it.
+	checkLimit = time.Second
+)
+
+// checkOnIdleConnection reports whether a connection of the pool shows that last is unchanged, and the server's time for that.
+func (r *reader) checkOnIdleConnection(self actor.Context, last *catalog.Catalog) (isUnchanged bool, took time.Duration) {
+	options := r.Ticket.Options()
+	ctx, cancel := context.WithTimeout(r.ctx, checkLimit)
+	defer cancel()
+	conn, err := r.borrowIdle(ctx, self)
+	if err != nil {
+		return false, 0
+	}
+	defer conn.Close()
+	return catalog.IsUnchanged(server{ctx, conn}, last, options)
+}
+
+func (r *reader) borrowIdle(ctx context.Context, self actor.Context) (*side.Conn, error) {
+	for try := 1; ; try++ {
+		conn, err := r.borrow(ctx, self, &borrower{pool: r.Pool, idleAt: r.Server.Host})
+		if !errors.Is(err, errNoneIdle) || try == idleTries {
+			return conn, err
+		}
+		time.Sleep(idlePause)
+	}
+}

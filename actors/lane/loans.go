@@ -1,0 +1,40 @@
+package lane
+
+import "slices"
+
+// lend answers a Borrow.
+func (l *Lane) lend(m *Borrow) {
+	e := l.takeIdle(m.Host)
+	if e == nil {
+		l.root.Send(m.From, &NoneIdle{})
+		return
+	}
+	e.lease.to = m.From
+	e.lease.kind = reading
+	e.lease.standby = false
+	e.lease.waited = 0
+	e.lease.isOptional = true
+	if e.hp == l.write {
+		e.lease.kind = writes
+	}
+	e.b.AllowWrites(e.lease.kind == writes)
+	l.root.Send(m.From, &e.lease.msg)
+}
+
+// takeIdle returns a backend that the machine has lent and that is alive, or nil.
+func (l *Lane) takeIdle(host string) *entry {
+	i := slices.IndexFunc(l.hostPools, func(hp *hostPool) bool { return hp.host == host })
+	if i < 0 || l.view.Resting { // A query would wake the shard.
+		return nil
+	}
+	slot := l.hostPools[i].machine.Lend(l.now())
+	if slot == nil {
+		return nil
+	}
+	e := slot.Owner.(*entry)
+	if _, isUsable := e.b.Usable(); !isUsable {
+		e.close(nil)
+		return nil
+	}
+	return e
+}

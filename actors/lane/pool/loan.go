@@ -1,0 +1,43 @@
+package pool
+
+import "fencepost/internal/mono"
+
+// loan is the lease of an idle backend for a short query of Fencepost's own. The pool must keep the size that its clients give it. So a
+// waiter counts on that backend instead of opening another, and the loan does not restart its idle timeout.
+type loan struct {
+	slot      *Slot // nil: there is no loan
+	idleSince mono.Time
+}
+
+// Lend leases the backend that was used last, or returns nil if none is idle or one is lent already. A Checkin ends the loan.
+func (m *Machine) Lend(now mono.Time) *Slot {
+	if len(m.idle) == 0 || m.loan.slot != nil {
+		return nil
+	}
+	s := m.idle[len(m.idle)-1]
+	m.loan = loan{slot: s, idleSince: s.since}
+	m.dropIdle(s)
+	m.enter(s, Leased, now)
+	return s
+}
+
+// lent is the number of backends that will soon be back from a loan.
+func (m *Machine) lent() int {
+	if m.loan.slot == nil {
+		return 0
+	}
+	return 1
+}
+
+func (m *Machine) endLoan(now mono.Time, c Condition) {
+	s, idleSince := m.loan.slot, m.loan.idleSince
+	m.loan = loan{}
+	if others := len(m.idle); others > 0 { // The idle ones must stay in order.
+		idleSince = max(idleSince, m.idle[others-1].since)
+	}
+	m.checkin(now, s, c)
+	if s.state == Idle {
+		s.since = idleSince
+	}
+	m.dial(now)
+}
