@@ -31,6 +31,9 @@ const (
 	inspectionCost = 2 * time.Millisecond
 	// loginCost is about what a server spends on the start and the end of a connection.
 	loginCost = 15 * time.Millisecond
+	// leastRenewalCharge is for the routine read of a catalog that has expired. Those are common only if there are more databases than
+	// calmRate can keep current. Most of them then expire again before they have saved the server what they cost.
+	leastRenewalCharge = 20 * time.Millisecond
 	// warnAgainAfter is how long a server must have had enough budget before a shortage is logged again.
 	warnAgainAfter = time.Hour
 )
@@ -123,6 +126,9 @@ func (s *server) finish(t Ticket, cost time.Duration) {
 	defer s.mu.Unlock()
 	s.reads--
 	s.total.charge(totalRate, t.began, cost)
+	if t.hadExpired {
+		cost = max(cost, leastRenewalCharge)
+	}
 	if t.isRoutine {
 		s.calm.charge(calmRate, t.began, cost)
 	}

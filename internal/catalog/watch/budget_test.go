@@ -3,6 +3,7 @@ package watch
 import (
 	"bytes"
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
@@ -14,7 +15,7 @@ import (
 
 // A thousand databases with a statement every four seconds use up the calm rate. A busy database on that server is read all the same.
 func TestDatabasesShareTheBudgetOfTheirServer(t *testing.T) {
-	const cost, step, seconds = 15 * time.Millisecond, 4 * time.Millisecond, 600
+	const cost, step, seconds = 20 * time.Millisecond, 4 * time.Millisecond, 600
 	var log bytes.Buffer
 	r, c := NewRegistry(10*time.Second, zerolog.New(&log)), with(t, "")
 	var light []*Watch
@@ -72,6 +73,35 @@ func TestWaitsOfABusyServerUseNoBudget(t *testing.T) {
 	}
 	if log.Len() > 0 {
 		t.Error(&log)
+	}
+}
+
+// Each of these databases has a statement every six seconds, which costs less without a catalog than the checks do.
+func TestTooManyQuietDatabasesGetFewChecks(t *testing.T) {
+	const cost, seconds = 3 * time.Millisecond, 1200
+	r, c := NewRegistry(10*time.Second, zerolog.Nop()), with(t, "")
+	var watches []*Watch
+	for i := range 200 {
+		watches = append(watches, r.Watch("main", fmt.Sprint(i)))
+	}
+	random := rand.New(rand.NewPCG(1, 1))
+	var spent time.Duration
+	for now := start; now.Before(at(seconds)); now = now.Add(30 * time.Millisecond) {
+		if ticket, ok := watches[random.IntN(len(watches))].Take(now, host); ok {
+			done(ticket, c, cost, nil)
+			spent += cost
+		}
+	}
+	if share := spent.Seconds() / seconds; share > 0.005 {
+		t.Errorf("%.4f of a core", share)
+	}
+}
+
+func TestFirstCheckOfASmallDatabaseIsShort(t *testing.T) {
+	w := newWatch()
+	done(take(t, w, 0), with(t, ""), 80*time.Millisecond, nil)
+	if !take(t, w, 9).IsShortCheck {
+		t.Error("it logs in")
 	}
 }
 

@@ -22,6 +22,8 @@ const (
 	maxAge = time.Hour
 	// maxShortCheck is the longest time for which a client may usually have to wait for a check on a connection of its pool.
 	maxShortCheck = 50 * time.Millisecond
+	// checksPerFirstRead is less than how many checks take as long as a read of everything.
+	checksPerFirstRead = 5
 )
 
 // Ticket is the right to read a catalog once. It must end with one call of Done.
@@ -32,6 +34,8 @@ type Ticket struct {
 	outdatings uint64
 	// isRoutine is false for the first read, after DDL, and for a read that saves the server more time than it takes.
 	isRoutine bool
+	// hadExpired is for the last catalog.
+	hadExpired bool
 	// IsShortCheck says that the read is expected to find no change, and to be quick.
 	IsShortCheck bool
 	// HasLoggedIn is set by a reader that has opened a connection.
@@ -59,7 +63,8 @@ func (w *Watch) Take(now time.Time, host string) (t Ticket, ok bool) {
 	isFirst := w.reads == 0 && w.err == nil
 	paysForItself := time.Duration(w.inspections.Load())*inspectionCost >= loginCost+w.times.work()
 	t.isRoutine = !isFirst && !w.isOutdated && !paysForItself
-	t.IsShortCheck = w.last != nil && !w.isOutdated && w.times.work() <= maxShortCheck
+	t.hadExpired = w.hasExpired(now)
+	t.IsShortCheck = w.last != nil && !w.isOutdated && w.expectedCheck() <= maxShortCheck
 	// Without this, the same few databases could get all routine reads.
 	hasWaitedLong := w.last != nil && now.Sub(w.began) >= maxAge
 	if !t.server.admit(now, !t.isRoutine || hasWaitedLong) {
@@ -69,6 +74,13 @@ func (w *Watch) Take(now time.Time, host string) (t Ticket, ok bool) {
 	w.reading = now
 	w.restartCount(now)
 	return t, true
+}
+
+func (w *Watch) expectedCheck() time.Duration {
+	if len(w.times) == 1 {
+		return w.times.work() / checksPerFirstRead
+	}
+	return w.times.work()
 }
 
 // MaySkipInspection is asked after reads that the last catalog shows to be harmless. It reports true if that catalog has merely expired,
