@@ -30,7 +30,7 @@ func Props(c Config) *actor.Props {
 	return strategy.Props(func() actor.Actor {
 		own := cfg
 		return &fleet{cfg: &own, durable: shared, requests: make(map[uint64]*request), served: make(map[uint64]*servedRequest)}
-	})
+	}, strategy.WithDeepStack())
 }
 
 // durable is what a restarted actor finds again. The actor alone uses it, but for what says otherwise.
