@@ -55,16 +55,23 @@ func (r *reader) read(self actor.Context) {
 	var took time.Duration
 	err := errAnalysisFailed
 	defer func() { r.Ticket.Done(time.Now(), found, took, err) }()
-	found, took, err = r.connectAndRead(self)
+	found, took, err = r.checkOrRead(self)
+}
+
+func (r *reader) checkOrRead(self actor.Context) (*catalog.Catalog, time.Duration, error) {
+	if !r.Ticket.IsShortCheck {
+		return r.connectAndRead(self)
+	}
+	last := r.Ticket.Watch().Last()
+	isUnchanged, checking := r.checkOnIdleConnection(self, last)
+	if isUnchanged {
+		return last, checking, nil
+	}
+	found, reading, err := r.connectAndRead(self)
+	return found, checking + reading, err
 }
 
 func (r *reader) connectAndRead(self actor.Context) (*catalog.Catalog, time.Duration, error) {
-	if r.Ticket.IsShortCheck {
-		last := r.Ticket.Watch().Last()
-		if isUnchanged, took := r.checkOnIdleConnection(self, last); isUnchanged {
-			return last, took, nil
-		}
-	}
 	if r.MustBorrow {
 		return r.borrowAndRead(self)
 	}

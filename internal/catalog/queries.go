@@ -16,12 +16,13 @@ const firstUserOID = 16384
 const prologue = `SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY /* fencepost: catalog */;SET LOCAL statement_timeout = 0;` +
 	`SET LOCAL lock_timeout = '1s';SET LOCAL search_path = pg_catalog, pg_temp;SET LOCAL jit = off;` +
 	`SELECT '-', set_config('max_parallel_workers_per_gather', '0', true), set_config('enable_indexscan', 'on', true), ` +
-	`set_config('enable_hashagg', 'on', true), set_config('enable_sort', 'off', true), ` +
+	`set_config('enable_seqscan', 'on', true), set_config('enable_hashagg', 'on', true), set_config('enable_sort', 'off', true), ` +
 	`set_config('work_mem', '32MB', true), set_config('client_min_messages', 'warning', true), ` +
 	`CASE WHEN current_setting('transaction_timeout', true) <> '0' THEN set_config('transaction_timeout', '0', true) END;`
 
-// waitForNoLock has the shortest limit there is, because 0 means none.
-const waitForNoLock = `SET LOCAL lock_timeout = '1ms';`
+// pooledPrologue follows the prologue on a connection of a pool. It waits for no lock, since a client may wait for the connection. The last
+// client's role may lack a privilege that the login has.
+const pooledPrologue = `SET LOCAL lock_timeout = '1ms';SET LOCAL role TO DEFAULT;`
 
 // epilogue shows that the answer is whole, and has the microseconds that it took the server.
 const epilogue = `SELECT 'Z', (1e6 * date_part('epoch', clock_timestamp() - statement_timestamp()))::int8`

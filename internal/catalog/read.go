@@ -69,7 +69,7 @@ func IsUnchanged(server Connection, last *Catalog, o Options) (isUnchanged bool,
 		return false, 0
 	}
 	check := newResponse(last.snapshot, nil, o)
-	if check.receive(server, prologue+waitForNoLock+sourceQuery+checksumQuery(everything, o)+epilogue) != nil {
+	if check.receive(server, prologue+pooledPrologue+sourceQuery+checksumQuery(everything, o)+epilogue) != nil {
 		return false, 0
 	}
 	return last.snapshot.matches(check) && check.login == last.LoginSettings, check.serverTime

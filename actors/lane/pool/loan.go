@@ -1,6 +1,10 @@
 package pool
 
-import "fencepost/internal/mono"
+import (
+	"slices"
+
+	"fencepost/internal/mono"
+)
 
 // loan is the lease of an idle backend for a short query of Fencepost's own. The pool must keep the size that its clients give it. So a
 // waiter counts on that backend instead of opening another, and the loan does not restart its idle timeout.
@@ -9,12 +13,13 @@ type loan struct {
 	idleSince mono.Time
 }
 
-// Lend leases the backend that was used last, or returns nil if none is idle or one is lent already. A Checkin ends the loan.
+// Lend leases the backend that is idle longest, which clients are least likely to want. It returns nil if none is idle, or if one is lent
+// already. A Checkin ends the loan.
 func (m *Machine) Lend(now mono.Time) *Slot {
 	if len(m.idle) == 0 || m.loan.slot != nil {
 		return nil
 	}
-	s := m.idle[len(m.idle)-1]
+	s := m.idle[0]
 	m.loan = loan{slot: s, idleSince: s.since}
 	m.dropIdle(s)
 	m.enter(s, Leased, now)
@@ -32,12 +37,11 @@ func (m *Machine) lent() int {
 func (m *Machine) endLoan(now mono.Time, c Condition) {
 	s, idleSince := m.loan.slot, m.loan.idleSince
 	m.loan = loan{}
-	if others := len(m.idle); others > 0 { // The idle ones must stay in order.
-		idleSince = max(idleSince, m.idle[others-1].since)
-	}
 	m.checkin(now, s, c)
 	if s.state == Idle {
 		s.since = idleSince
+		m.dropIdle(s)
+		m.idle = slices.Insert(m.idle, 0, s)
 	}
 	m.dial(now)
 }

@@ -41,13 +41,15 @@ func TestWaiterGetsAnotherBackendIfTheLentOneIsOfNoUse(t *testing.T) {
 func TestLoanKeepsNoBackendAlive(t *testing.T) {
 	m, _, now := opened(t, Config{Concurrency: 8, IdleTimeout: time.Minute}, 2)
 	later := now.Add(50 * time.Second)
+	inUse := m.Checkout(later, &Waiter{})[0].Slot
+	m.Checkin(later, inUse, Clean)
 	lent := m.Lend(later)
-	if m.Lend(later) != nil {
-		t.Error("two backends are lent")
+	if lent == inUse || m.Lend(later) != nil {
+		t.Error("the backend that clients use is lent")
 	}
 	m.Checkin(later, lent, Clean)
 	if err := m.Check(later); err != nil {
 		t.Error(err)
 	}
-	expectEffects(t, m.Step(now.Add(time.Minute), Tick{}), Close, Close)
+	expectEffects(t, m.Step(now.Add(time.Minute), Tick{}), Close)
 }

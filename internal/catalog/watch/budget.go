@@ -29,6 +29,8 @@ const (
 	maxReadsAtOnce = 2
 	// inspectionCost is less than what the inspection of a session costs a server.
 	inspectionCost = 2 * time.Millisecond
+	// smallCheckCost is about what a read costs that finds no change in a small database.
+	smallCheckCost = 3 * time.Millisecond
 	// loginCost is about what a server spends on the start and the end of a connection.
 	loginCost = 15 * time.Millisecond
 	// leastRenewalCharge is for the routine read of a catalog that has expired. Those are common only if there are more databases than
@@ -47,7 +49,7 @@ func (a *account) charge(r rate, began time.Time, cost time.Duration) {
 
 func (a *account) isOverdrawn(now time.Time) bool { return a.paidAt.After(now) }
 
-// readTimes are the durations of a database's last reads, the oldest first.
+// readTimes are the durations of a database's last reads of one kind, the oldest first.
 type readTimes []time.Duration
 
 // keptReadTimes is how many reads in a row must be slow before the database counts as expensive.

@@ -97,6 +97,27 @@ func TestTooManyQuietDatabasesGetFewChecks(t *testing.T) {
 	}
 }
 
+func TestMigrationIsNotTakenForACheck(t *testing.T) {
+	w, small, large := newWatch(), with(t, ""), with(t, "SELECT 1")
+	done(take(t, w, 0), small, 10*time.Millisecond, nil)
+	done(take(t, w, 9), small, time.Millisecond, nil)
+	w.Outdate()
+	done(take(t, w, 10), large, time.Second, nil)
+	if take(t, w, 19).IsShortCheck || w.took != time.Second {
+		t.Errorf("the next check may hold up a client, or the console says %s", w.took)
+	}
+}
+
+func TestSlowReadsThatFindChangesLengthenTheInterval(t *testing.T) {
+	w := newWatch()
+	for i := range 1 + keptReadTimes {
+		done(take(t, w, float64(9*i)), with(t, fmt.Sprint("SELECT ", i)), time.Second, nil)
+	}
+	if got := w.interval(); got != 110*time.Second {
+		t.Errorf("the interval is %s", got)
+	}
+}
+
 func TestFirstCheckOfASmallDatabaseIsShort(t *testing.T) {
 	w := newWatch()
 	done(take(t, w, 0), with(t, ""), 80*time.Millisecond, nil)

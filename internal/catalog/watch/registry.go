@@ -123,7 +123,7 @@ func (r *Registry) Statuses(now time.Time) (all []Status) {
 	for _, w := range r.all() {
 		guard.Locked(&w.mu, func() {
 			if w.last != nil || w.err != nil {
-				all = append(all, Status{w.key, w.last, w.Known(mono.Of(now)) != nil, now.Sub(w.began), w.interval(), w.cost, w.reads, w.err})
+				all = append(all, Status{w.key, w.last, w.Known(mono.Of(now)) != nil, now.Sub(w.began), w.interval(), w.took, w.reads, w.err})
 			}
 		})
 	}

@@ -34,8 +34,8 @@ type Ticket struct {
 	outdatings uint64
 	// isRoutine is false for the first read, after DDL, and for a read that saves the server more time than it takes.
 	isRoutine bool
-	// hadExpired is for the last catalog.
-	hadExpired bool
+	// isRegular says that nothing but the age of the last catalog has made the read due, and hadExpired that it is late.
+	isRegular, hadExpired bool
 	// IsShortCheck says that the read is expected to find no change, and to be quick.
 	IsShortCheck bool
 	// HasLoggedIn is set by a reader that has opened a connection.
@@ -61,10 +61,11 @@ func (w *Watch) Take(now time.Time, host string) (t Ticket, ok bool) {
 	defer w.publish()
 	t = Ticket{watch: w, server: w.registry.server(host), began: now, outdatings: w.outdatings}
 	isFirst := w.reads == 0 && w.err == nil
-	paysForItself := time.Duration(w.inspections.Load())*inspectionCost >= loginCost+w.times.work()
+	paysForItself := time.Duration(w.inspections.Load())*inspectionCost >= loginCost+w.expectedCheck()
 	t.isRoutine = !isFirst && !w.isOutdated && !paysForItself
+	t.isRegular = w.last != nil && !w.isOutdated
 	t.hadExpired = w.hasExpired(now)
-	t.IsShortCheck = w.last != nil && !w.isOutdated && w.expectedCheck() <= maxShortCheck
+	t.IsShortCheck = t.isRegular && w.expectedCheck() <= maxShortCheck
 	// Without this, the same few databases could get all routine reads.
 	hasWaitedLong := w.last != nil && now.Sub(w.began) >= maxAge
 	if !t.server.admit(now, !t.isRoutine || hasWaitedLong) {
@@ -76,12 +77,8 @@ func (w *Watch) Take(now time.Time, host string) (t Ticket, ok bool) {
 	return t, true
 }
 
-func (w *Watch) expectedCheck() time.Duration {
-	if len(w.times) == 1 {
-		return w.times.work() / checksPerFirstRead
-	}
-	return w.times.work()
-}
+// expectedCheck is how long a read should take that finds no change. Dead rows can slow it down while the catalog stays the same.
+func (w *Watch) expectedCheck() time.Duration { return max(w.shortestSinceChange, w.regular.work()) }
 
 // MaySkipInspection is asked after reads that the last catalog shows to be harmless. It reports true if that catalog has merely expired,
 // no read of it is under way, and the server at host has used up its budget for such inspections.
@@ -169,12 +166,20 @@ func (t Ticket) Done(now time.Time, c *catalog.Catalog, took time.Duration, err 
 func (t Ticket) cost(took time.Duration, err error) time.Duration {
 	cost := took
 	if err == nil {
-		guard.Locked(&t.watch.mu, func() { cost = t.watch.times.with(took).work() })
+		guard.Locked(&t.watch.mu, func() { cost = t.timesOfItsKind().with(took).work() })
 	}
 	if t.HasLoggedIn {
 		cost += loginCost
 	}
 	return cost
+}
+
+// timesOfItsKind needs the watch's mutex.
+func (t Ticket) timesOfItsKind() *readTimes {
+	if t.isRegular {
+		return &t.watch.regular
+	}
+	return &t.watch.afterDDL
 }
 
 func (w *Watch) noteFailure(now time.Time, err error) {
@@ -191,14 +196,20 @@ func (w *Watch) noteCatalog(t Ticket, c *catalog.Catalog, took, cost time.Durati
 	if w.isSuspected && c == w.last {
 		w.inVain.charge(inVainRate, t.began, cost)
 	}
-	w.times = w.times.with(took)
-	w.leastInterval = 0
-	if c == w.last && len(w.times) == keptReadTimes {
-		w.leastInterval = intervalPerWork * w.times.work()
+	times := t.timesOfItsKind()
+	*times = times.with(took)
+	switch w.last {
+	case nil:
+		w.shortestSinceChange = took / checksPerFirstRead
+		w.regular = readTimes{smallCheckCost} // One slow check may be a server that stood still, which is no reason to know less for minutes.
+	case c:
+		w.shortestSinceChange = min(w.shortestSinceChange, took)
+	default:
+		w.shortestSinceChange = took
 	}
 	w.last = c
 	w.began = t.began
-	w.cost = cost
+	w.took = took
 	w.reads++
 	w.err = nil
 	w.backoff = 0

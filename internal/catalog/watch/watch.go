@@ -72,14 +72,13 @@ type Watch struct {
 	notBefore    time.Time
 	backoff      time.Duration
 	countedSince time.Time
-	times        readTimes
-	// cost is what the last read was charged.
-	cost time.Duration
-	// leastInterval is 0 after a read that has found changes, because its time says little about that of a check.
-	leastInterval time.Duration
-	inVain        account
-	reads         uint64
-	err           error
+	// regular has the reads that only time has made due. afterDDL has the others, including the first.
+	regular, afterDDL readTimes
+	// took is the server's time for the last read.
+	took, shortestSinceChange time.Duration
+	inVain                    account
+	reads                     uint64
+	err                       error
 }
 
 // view is what sessions read without the mutex.
@@ -200,7 +199,7 @@ func (w *Watch) Suspect(now time.Time) bool {
 
 // interval is how long the last catalog is trusted. That is longer than the setting if this database's reads are expensive.
 func (w *Watch) interval() time.Duration {
-	return max(w.Interval(), w.leastInterval)
+	return max(w.Interval(), intervalPerWork*w.regular.work())
 }
 
 // lead is the time that a read has to end before the last catalog expires.

@@ -45,6 +45,26 @@ func TestRoutineCheckLeavesThePoolAndItsClientAsTheyAre(t *testing.T) {
 	Same(t, "server connections", len(g.Rows("SHOW SERVERS")), 1)
 }
 
+func TestRoutineCheckNeedsNoPrivilegeOfTheClientsRole(t *testing.T) {
+	t.Parallel()
+	g := startCheckedGroup(t)
+	g.SQL("REVOKE SELECT ON pg_statistic_ext FROM PUBLIC", "GRANT SELECT ON pg_statistic_ext TO "+AnyUser)
+	g.client.Does(t, "SET ROLE tenant")
+	g.awaitChecks(3)
+	Same(t, "refusals", strings.Count(g.Node.Log(), "permission denied"), 0)
+}
+
+func TestRoutineCheckNeedsNoResetQuery(t *testing.T) {
+	t.Parallel()
+	g := startCheckedGroup(t, "server_reset_query_always = true")
+	g.awaitChecks(7)
+	logged := g.Node.Log()
+	const forTheLogin = 1
+	if resets, writes := strings.Count(logged, "DISCARD ALL"), strings.Count(logged, "INSERT INTO t "); resets > writes+forTheLogin {
+		t.Errorf("%d resets after %d statements", resets, writes)
+	}
+}
+
 func TestRoutineCheckFindsNewCode(t *testing.T) {
 	t.Parallel()
 	g := startCheckedGroup(t, "default_pool_size = 1")
