@@ -3,8 +3,6 @@ package backend
 import (
 	"slices"
 
-	"github.com/jackc/pgx/v5/pgproto3"
-
 	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
@@ -30,17 +28,13 @@ const (
 // begins use the extended protocol and have no Sync. So a server that fails one skips what follows, which would otherwise commit by itself.
 var begins = func() (all [sqltext.AllModes][BeginForms]Prelude) {
 	for modes := range sqltext.AllModes {
-		begin := runUnnamed(modes.BeginSQL())
-		all[modes][QueryBegin] = preludeOf(slices.Concat(begin, encode(&pgproto3.Close{ObjectType: wire.ObjectPortal})))
+		begin := wire.AppendRun(nil, "", modes.BeginSQL())
+		all[modes][QueryBegin] = preludeOf(wire.AppendClose(slices.Clone(begin), wire.ObjectPortal, ""))
 		all[modes][PortalBegin] = preludeOf(begin)
-		all[modes][PingedBegin] = preludeOf(slices.Concat(begin, runUnnamed("")))
+		all[modes][PingedBegin] = preludeOf(wire.AppendRun(slices.Clone(begin), "", ""))
 	}
 	return all
 }()
-
-func runUnnamed(sql string) []byte {
-	return slices.Concat(encode(&pgproto3.Parse{Query: sql}), encode(&pgproto3.Bind{}), encode(&pgproto3.Execute{}))
-}
 
 func (g Begin) prelude() *Prelude { return &begins[g.Modes][g.Form] }
 

@@ -123,15 +123,7 @@ func (b *Backend) endRequests() {
 }
 
 // failing is a Parse that no server can parse.
-var failing = encode(&pgproto3.Parse{Query: "-- the client has disconnected\nFENCEPOST ROLLBACK"})
-
-func encode(m pgproto3.FrontendMessage) []byte {
-	b, err := m.Encode(nil)
-	if err != nil {
-		panic(err) // a constant
-	}
-	return b
-}
+var failing = wire.AppendMessages(nil, &pgproto3.Parse{Query: "-- the client has disconnected\nFENCEPOST ROLLBACK"})
 
 // cleanProgress goes on when the server has answered.
 func (b *Backend) cleanProgress(seen Seen) {

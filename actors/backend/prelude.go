@@ -25,7 +25,7 @@ func NewPrelude(statements []string, settings state.Settings, removes Residue) *
 	statements = slices.Concat([]string{"BEGIN ISOLATION LEVEL READ COMMITTED"}, statements, []string{"COMMIT"})
 	p := &Prelude{settings: settings, removes: removes}
 	for _, sql := range statements {
-		p.messages = slices.Concat(p.messages, runUnnamed(sql))
+		p.messages = slices.Concat(p.messages, wire.AppendRun(nil, "", sql))
 	}
 	p.types = typesOf(p.messages)
 	return p

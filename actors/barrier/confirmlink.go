@@ -20,20 +20,12 @@ const snapshotStatement = "snapshot"
 
 var (
 	confirmSettings = wire.AppendQuery(nil, "SET default_transaction_isolation = 'read committed'; SET plan_cache_mode = 'force_generic_plan'")
-	prepareSnapshot = encode(nil, &pgproto3.Parse{Name: snapshotStatement, Query: role.SnapshotQuery})
-	prepareCheck    = encode(nil, &pgproto3.Parse{Name: snapshotStatement, Query: role.UncommittedQuery})
-	executeAndSync  = wire.AppendSync(encode(nil, &pgproto3.Execute{}))
+	prepareSnapshot = wire.AppendMessages(nil, &pgproto3.Parse{Name: snapshotStatement, Query: role.SnapshotQuery})
+	prepareCheck    = wire.AppendMessages(nil, &pgproto3.Parse{Name: snapshotStatement, Query: role.UncommittedQuery})
+	executeAndSync  = wire.AppendSync(wire.AppendMessages(nil, &pgproto3.Execute{}))
 
 	errNotPrimary = errors.New("it is not the elected primary")
 )
-
-func encode(to []byte, m pgproto3.FrontendMessage) []byte {
-	to, err := m.Encode(to)
-	if err != nil {
-		panic(err) // only a message of a gigabyte fails, and maxMessage bounds a snapshot
-	}
-	return to
-}
 
 // confirmSession is the state of such a link's connection.
 type confirmSession struct {
@@ -47,7 +39,7 @@ func (l *link) askForSnapshot(now time.Time, e *visible.Effect) {
 	if e.Kind == visible.AskStandby {
 		bind.Parameters = [][]byte{e.Snapshot.AppendRunning(nil), strconv.AppendUint(nil, e.Snapshot.Xmax, 10)}
 	}
-	l.request = append(encode(l.request[:0], &bind), executeAndSync...)
+	l.request = append(wire.AppendMessages(l.request[:0], &bind), executeAndSync...)
 	l.ask(now, e.Kind == visible.AskPrimary)
 }
 

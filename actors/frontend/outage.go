@@ -1,7 +1,6 @@
 package frontend
 
 import (
-	"fencepost/actors/backend/prepared"
 	"fencepost/actors/frontend/phase"
 	"fencepost/actors/frontend/standby"
 	"fencepost/actors/lane/pool"
@@ -61,6 +60,6 @@ func (f *Frontend) relayPreparing(p []byte) {
 		f.syncBeforeRead()
 	default:
 		l.AwaitsAnswers = true
-		l.Backend.Write(prepared.AppendFlush(nil))
+		l.Backend.Write(wire.AppendFlush(nil))
 	}
 }

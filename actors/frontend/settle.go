@@ -1,8 +1,6 @@
 package frontend
 
 import (
-	"github.com/jackc/pgx/v5/pgproto3"
-
 	"fencepost/actors/backend"
 	"fencepost/actors/frontend/client"
 	"fencepost/actors/frontend/phase"
@@ -46,7 +44,7 @@ func (f *Frontend) proceed() {
 }
 
 // harmlessRequest changes nothing, and is allowed in a failed transaction.
-var harmlessRequest = client.AppendMessages(nil, &pgproto3.Close{ObjectType: wire.ObjectPortal, Name: state.OwnPrefix + "none"}, &pgproto3.Sync{})
+var harmlessRequest = wire.AppendSync(wire.AppendClose(nil, wire.ObjectPortal, state.OwnPrefix+"none"))
 
 // passSurplusReadies gives the client what the server has still said to the Syncs of a failed COPY, before it came to the harmlessRequest.
 func (f *Frontend) passSurplusReadies(answers []byte) {

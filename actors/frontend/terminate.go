@@ -1,7 +1,6 @@
 package frontend
 
 import (
-	"fencepost/actors/backend/prepared"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/wire"
 )
@@ -10,7 +9,7 @@ import (
 // client that closes its socket without a Terminate has given up its requests
 // (docs/dev/decisions/0035-our-cancels-and-commits.md).
 
-var flush = prepared.AppendFlush(nil)
+var flush = wire.AppendFlush(nil)
 
 // terminate takes the Terminate of a client that has a server connection.
 func (f *Frontend) terminate() {

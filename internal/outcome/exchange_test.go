@@ -36,7 +36,7 @@ func (p *clientPlayer) play(w *script.Words) []string {
 	case "execute":
 		p.follower.Bind(nil, statement, text)
 		p.unanswered++
-		return p.send(p.follower.Execute(nil), encode(&pgproto3.Execute{}))
+		return p.send(p.follower.Execute(nil), wire.AppendMessages(nil, &pgproto3.Execute{}))
 	case "sync":
 		return p.send(p.follower.Sync(), syncMessage)
 	case "flush":
@@ -104,13 +104,13 @@ func serverMessage(word string) wire.Message {
 
 func spell(p []byte) string {
 	p = bytes.ReplaceAll(p, limitsAndReceipt[AllLimits].request, wire.AppendQuery(nil, "limits;receipt"))
-	p = bytes.ReplaceAll(p, runOnce(limitsName, AllLimits.Query()), encode(&pgproto3.Execute{Portal: "limits"}))
-	p = bytes.ReplaceAll(p, runPrepared(limitsName), encode(&pgproto3.Execute{Portal: "limits"}))
+	p = bytes.ReplaceAll(p, runOnce(limitsName, AllLimits.Query()), wire.AppendMessages(nil, &pgproto3.Execute{Portal: "limits"}))
+	p = bytes.ReplaceAll(p, runPrepared(limitsName), wire.AppendMessages(nil, &pgproto3.Execute{Portal: "limits"}))
 	p = bytes.ReplaceAll(p, unpreparedReceipt.request, wire.AppendQuery(nil, "receipt"))
-	p = bytes.ReplaceAll(p, unpreparedReceipt.batch, encode(&pgproto3.Execute{Portal: "receipt"}))
-	p = bytes.ReplaceAll(p, runReceipt, encode(&pgproto3.Execute{Portal: "prepared"}))
-	p = bytes.ReplaceAll(p, afterParseOfQuery, encode(&pgproto3.Execute{}))
-	p = bytes.ReplaceAll(p, beginWithoutSync, encode(&pgproto3.Execute{Portal: "BEGIN"}))
+	p = bytes.ReplaceAll(p, unpreparedReceipt.batch, wire.AppendMessages(nil, &pgproto3.Execute{Portal: "receipt"}))
+	p = bytes.ReplaceAll(p, runReceipt, wire.AppendMessages(nil, &pgproto3.Execute{Portal: "prepared"}))
+	p = bytes.ReplaceAll(p, afterParseOfQuery, wire.AppendMessages(nil, &pgproto3.Execute{}))
+	p = bytes.ReplaceAll(p, beginWithoutSync, wire.AppendMessages(nil, &pgproto3.Execute{Portal: "BEGIN"}))
 	var words []string
 	for m := range wire.Messages(p) {
 		body := strings.ReplaceAll(strings.Trim(string(m.Body), "\x00"), " ", "_")

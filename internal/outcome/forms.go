@@ -92,31 +92,24 @@ func (l Limits) beforeReceipt() *receiptMessages {
 
 // Preparation is a request of its own that leaves our two queries prepared, which saves the server most of their cost.
 func Preparation(limits Limits) []byte {
-	return slices.Concat(runUnnamed(ownsql.ReadCommitted), parseAnew(limitsName, limits.Query()), parseAnew(receiptName, ReceiptQuery), syncMessage)
-}
-
-func closeStatement(name string) []byte {
-	return encode(&pgproto3.Close{ObjectType: wire.ObjectStatement, Name: name})
+	isolation := wire.AppendRun(nil, "", ownsql.ReadCommitted)
+	return slices.Concat(isolation, parseAnew(limitsName, limits.Query()), parseAnew(receiptName, ReceiptQuery), syncMessage)
 }
 
 // parseAnew begins with a Close, in case a cancelled receipt has left its statement.
 func parseAnew(name, sql string) []byte {
-	return slices.Concat(closeStatement(name), encode(&pgproto3.Parse{Name: name, Query: sql}))
+	return wire.AppendMessages(wire.AppendClose(nil, wire.ObjectStatement, name), &pgproto3.Parse{Name: name, Query: sql})
 }
 
 func runPrepared(name string) []byte {
-	return encode(
+	return wire.AppendMessages(nil,
 		&pgproto3.Bind{DestinationPortal: name, PreparedStatement: name},
 		&pgproto3.Execute{Portal: name},
 		&pgproto3.Close{ObjectType: wire.ObjectPortal, Name: name})
 }
 
 func runOnce(name, sql string) []byte {
-	return slices.Concat(parseAnew(name, sql), runPrepared(name), closeStatement(name))
-}
-
-func runUnnamed(sql string) []byte {
-	return encode(&pgproto3.Parse{Query: sql}, &pgproto3.Bind{}, &pgproto3.Execute{})
+	return wire.AppendRunOnce(wire.AppendClose(nil, wire.ObjectStatement, name), name, sql)
 }
 
 // appendAsBatch appends the batchOfQueryCount messages that run the single statement of a Query.
@@ -150,28 +143,17 @@ var (
 	preparedLimitsAndReceipt = newReceiptMessages(slices.Concat(runLimitsAndReceipt, syncMessage), runLimitsAndReceipt)
 
 	// afterParseOfQuery closes the unnamed statement, because a Query leaves none.
-	afterParseOfQuery = slices.Concat(
-		encode(&pgproto3.Bind{}), closeStatement(""), encode(&pgproto3.Describe{ObjectType: wire.ObjectPortal}, &pgproto3.Execute{}))
+	afterParseOfQuery = wire.AppendMessages(nil,
+		&pgproto3.Bind{}, &pgproto3.Close{ObjectType: wire.ObjectStatement}, &pgproto3.Describe{ObjectType: wire.ObjectPortal}, &pgproto3.Execute{})
 
 	// beginWithoutSync makes the server skip the client's Query if the BEGIN fails. That Query would otherwise commit by itself.
-	beginWithoutSync = slices.Concat(runUnnamed("BEGIN"), runUnnamed(NoIdleLimit))
+	beginWithoutSync = wire.AppendRun(wire.AppendRun(nil, "", "BEGIN"), "", NoIdleLimit)
 
 	commitQuery   = wire.AppendQuery(nil, "COMMIT")
 	rollbackQuery = wire.AppendQuery(nil, "ROLLBACK")
-	flushMessage  = encode(&pgproto3.Flush{})
+	flushMessage  = wire.AppendFlush(nil)
 	syncMessage   = wire.AppendSync(nil)
 )
-
-func encode(messages ...pgproto3.FrontendMessage) (out []byte) {
-	for _, m := range messages {
-		var err error
-		out, err = m.Encode(out)
-		if err != nil {
-			panic(err) // only a message of a gigabyte can fail
-		}
-	}
-	return out
-}
 
 // EndsAnswer reports whether a server's message is the last one of a successful answer to Parse, Bind, Describe, Close or Execute.
 func EndsAnswer(messageType byte) bool {

@@ -7,6 +7,7 @@ import (
 
 	"fencepost/internal/cacheline"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/wire"
 )
 
 // owned is a client's named statement.
@@ -120,7 +121,7 @@ func (c *Cache) need(out []byte, o *owned, limit int) ([]byte, *entry, Verdict) 
 	}
 	switch m := c.missed; {
 	case c.asked > 0:
-		return AppendFlush(out), nil, Wait
+		return wire.AppendFlush(out), nil, Wait
 	case m.isDescribedCopyOf(o.st) && !o.fits(m):
 		out = c.close(out, m)
 		c.outOfDate()
@@ -131,7 +132,7 @@ func (c *Cache) need(out []byte, o *owned, limit int) ([]byte, *entry, Verdict) 
 	if o.shape.state == lost { // nothing was resolved that the client could know of
 		o.shape = e.shape
 	}
-	return AppendFlush(c.describe(out, e.name, e.shape)), nil, Wait
+	return wire.AppendFlush(c.describe(out, e.name, e.shape)), nil, Wait
 }
 
 // outOfDate notes a message that names no statement of the server's, and whose client hears that the columns have changed.

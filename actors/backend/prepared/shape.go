@@ -2,7 +2,6 @@ package prepared
 
 import (
 	"bytes"
-	"encoding/binary"
 	"unique"
 
 	"fencepost/internal/sqltext"
@@ -110,8 +109,3 @@ func (c *Cache) Described(typ byte, body []byte) {
 
 // Asked reports whether descriptions are awaited.
 func (c *Cache) Asked() bool { return c.asked > 0 }
-
-// AppendFlush appends a Flush: a message that waits for an answer may stand in front of the client's own Sync.
-func AppendFlush(out []byte) []byte {
-	return binary.BigEndian.AppendUint32(append(out, wire.MsgFlush), 4)
-}

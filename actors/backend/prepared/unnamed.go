@@ -230,7 +230,7 @@ func (n *Names) NeedUnnamed(out []byte, c *Cache) ([]byte, Verdict) {
 		return out, Ready
 	}
 	n.carried = shape{}
-	return AppendFlush(c.describe(out, "", &n.carried)), Wait
+	return wire.AppendFlush(c.describe(out, "", &n.carried)), Wait
 }
 
 // DescribeUnnamed reports whether it has noted the client's Describe of the unnamed statement, which is sent as it is. The client

@@ -3,8 +3,6 @@ package client
 import (
 	"fmt"
 
-	"github.com/jackc/pgx/v5/pgproto3"
-
 	"fencepost/actors/backend/prepared"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/request"
@@ -81,14 +79,6 @@ func Printable(messageType byte) string {
 		return fmt.Sprintf("%q", messageType)
 	}
 	return fmt.Sprintf("0x%02x", messageType)
-}
-
-// AppendMessages encodes messages of Fencepost's own.
-func AppendMessages(out []byte, messages ...pgproto3.FrontendMessage) []byte {
-	for _, m := range messages {
-		out, _ = m.Encode(out) // it fails only for a gigabyte
-	}
-	return out
 }
 
 // ParseComplete is that message.

@@ -117,15 +117,13 @@ func (l *Lease) inspectionMessages(sparesUnnamed bool) (out []byte) {
 	return wire.AppendSync(append(out, things...))
 }
 
-func appendUnnamed(out []byte, sql string) []byte {
-	return client.AppendMessages(out, &pgproto3.Parse{Query: sql}, &pgproto3.Bind{}, &pgproto3.Execute{})
-}
+func appendUnnamed(out []byte, sql string) []byte { return wire.AppendRun(out, "", sql) }
 
 // appendNamed is appendUnnamed without the unnamed statement. The first Close removes what an earlier error may have left.
 func appendNamed(out []byte, sql string) []byte {
 	const name = state.OwnPrefix + "step"
 	closing := &pgproto3.Close{ObjectType: wire.ObjectStatement, Name: name}
-	return client.AppendMessages(out, closing, &pgproto3.Parse{Name: name, Query: sql}, &pgproto3.Bind{PreparedStatement: name}, &pgproto3.Execute{}, closing)
+	return wire.AppendMessages(out, closing, &pgproto3.Parse{Name: name, Query: sql}, &pgproto3.Bind{PreparedStatement: name}, &pgproto3.Execute{}, closing)
 }
 
 // thingsMessages returns the part that looks for objects, and the Close of its statement if one is needed. As a prepared statement it is
@@ -139,15 +137,15 @@ func (l *Lease) thingsMessages(sql string, appendRun func([]byte, string) []byte
 	wasPrepared, isPrepared := statements.HasInspection(), runsOften && !looksLikeAScript
 	statements.NoteInspection(isPrepared)
 	if !wasPrepared || !isPrepared {
-		closing = client.AppendMessages(nil, &pgproto3.Close{ObjectType: wire.ObjectStatement, Name: name})
+		closing = wire.AppendClose(nil, wire.ObjectStatement, name)
 	}
 	if !isPrepared {
 		return closing, appendRun(nil, sql)
 	}
 	if !wasPrepared {
-		things = client.AppendMessages(things, &pgproto3.Parse{Name: name, Query: sql})
+		things = wire.AppendMessages(things, &pgproto3.Parse{Name: name, Query: sql})
 	}
-	return closing, client.AppendMessages(things, &pgproto3.Bind{PreparedStatement: name}, &pgproto3.Execute{})
+	return closing, wire.AppendMessages(things, &pgproto3.Bind{PreparedStatement: name}, &pgproto3.Execute{})
 }
 
 // MayInspectAgain notes that an inspection has failed, and reports whether the next attempt will avoid the cause.

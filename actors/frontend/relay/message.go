@@ -3,7 +3,6 @@ package relay
 import (
 	"bytes"
 
-	"fencepost/actors/backend/prepared"
 	"fencepost/actors/frontend/client"
 	"fencepost/actors/frontend/shared"
 	"fencepost/internal/conversation"
@@ -48,7 +47,7 @@ func (r *Pass) takeMessage() *pgerr.Error {
 func (r *Pass) flushBeforePieces() {
 	if r.message.NeedsSync() && r.Server.NeedsSync() && r.Server.MayRunCode() {
 		r.BeginEdit()
-		r.Out = prepared.AppendFlush(r.Out)
+		r.Out = wire.AppendFlush(r.Out)
 	}
 }
 

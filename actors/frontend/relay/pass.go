@@ -3,7 +3,6 @@ package relay
 import (
 	"time"
 
-	"fencepost/actors/backend/prepared"
 	"fencepost/internal/catalog"
 	"fencepost/internal/conversation"
 	"fencepost/internal/pgerr"
@@ -164,7 +163,7 @@ func (r *Pass) FlushAndWait() {
 	r.WaitForAnswers()
 	if r.Server.NeedsSync() {
 		r.BeginEdit()
-		r.Out = prepared.AppendFlush(r.Out)
+		r.Out = wire.AppendFlush(r.Out)
 	}
 }
 

@@ -100,7 +100,7 @@ func (s *Redirection) rewriteQuery(r *relay.Pass, sql []byte) []byte {
 		// A statement such as DISCARD ALL cannot share a Query with others, so it becomes an Execute, which then gets the SETs after it. The
 		// client does not get the answers to the Parse, the Bind and the Close. Like the Query, this leaves no unnamed statement.
 		s.hiding = hiding{now: 3}
-		return client.AppendMessages(nil,
+		return wire.AppendMessages(nil,
 			&pgproto3.Parse{Query: string(bytes.TrimSuffix(sql, []byte{0}))},
 			&pgproto3.Bind{},
 			&pgproto3.Close{ObjectType: wire.ObjectStatement},
@@ -146,20 +146,11 @@ func (s *Redirection) rewriteExecute(r *relay.Pass, m request.Message) []byte {
 	if back.Behind == nil {
 		return rewritten
 	}
-	closeStatement := &pgproto3.Close{ObjectType: wire.ObjectStatement, Name: addedName}
-	rewritten = client.AppendMessages(rewritten, closeStatement)
-	added := 1
+	rewritten = wire.AppendClose(rewritten, wire.ObjectStatement, addedName)
 	for _, sql := range back.Behind {
-		messages := []pgproto3.FrontendMessage{
-			&pgproto3.Parse{Name: addedName, Query: sql},
-			&pgproto3.Bind{DestinationPortal: addedName, PreparedStatement: addedName},
-			&pgproto3.Execute{Portal: addedName},
-			&pgproto3.Close{ObjectType: wire.ObjectPortal, Name: addedName},
-			closeStatement,
-		}
-		rewritten = client.AppendMessages(rewritten, messages...)
-		added += len(messages)
+		rewritten = wire.AppendRunOnce(rewritten, addedName, sql)
 	}
+	added := 1 + len(back.Behind)*wire.RunOnceMessages
 	s.hiding = hiding{behind: []int{added}}
 	return rewritten
 }

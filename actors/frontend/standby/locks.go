@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/jackc/pgx/v5/pgproto3"
-
 	"fencepost/actors/frontend/client"
 	"fencepost/actors/frontend/relay"
 	"fencepost/internal/catalog"
@@ -189,20 +187,11 @@ var (
 )
 
 func lockCheckBatch(statements ...string) []byte {
-	closeBoth := client.AppendMessages(nil,
-		&pgproto3.Close{ObjectType: wire.ObjectPortal, Name: lockCheckName},
-		&pgproto3.Close{ObjectType: wire.ObjectStatement, Name: lockCheckName},
-	)
-	out := slices.Clone(closeBoth) // An error may have left them.
+	out := wire.AppendCloseBoth(nil, lockCheckName) // An error may have left them.
 	for _, sql := range statements {
-		out = client.AppendMessages(out,
-			&pgproto3.Parse{Name: lockCheckName, Query: sql},
-			&pgproto3.Bind{DestinationPortal: lockCheckName, PreparedStatement: lockCheckName},
-			&pgproto3.Execute{Portal: lockCheckName},
-		)
-		out = append(out, closeBoth...)
+		out = wire.AppendRunOnce(out, lockCheckName, sql)
 	}
-	return client.AppendMessages(out, &pgproto3.Sync{})
+	return wire.AppendSync(out)
 }
 
 // AtRest implements Feature.
