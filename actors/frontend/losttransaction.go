@@ -73,7 +73,7 @@ func (f *Frontend) answerInLostTransaction(m request.Message, p []byte) []byte {
 		lost.survived()
 	}
 
-	answer, e := lost.transaction.Answer(m, f.session.Offline(&f.Client))
+	answer, e := lost.transaction.Answer(m, f.offlineStatements())
 	if e != nil || answer == nil {
 		f.Conn.Stash(p)
 		if e != nil {

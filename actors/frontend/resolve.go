@@ -98,7 +98,7 @@ func (f *Frontend) answerLostCommit() {
 
 // redefine carries out Parse and Close messages without a server, and reports whether it could.
 func (f *Frontend) redefine(definitions []request.Message) bool {
-	statements := f.session.Offline(&f.Client)
+	statements := f.offlineStatements()
 	for _, m := range definitions {
 		if m.Type == wire.MsgClose {
 			object, _ := m.Object()

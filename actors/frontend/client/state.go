@@ -7,7 +7,6 @@ import (
 	"fencepost/actors/backend/prepared"
 	"fencepost/actors/frontend/cancelkey"
 	"fencepost/internal/catalog"
-	"fencepost/internal/pgerr"
 	"fencepost/internal/replay"
 	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
@@ -111,35 +110,6 @@ func (s *State) PathAndRole(tracked backend.Names) (path, role string) {
 	}
 	role, _ = s.Settings.Value("role")
 	return path, role
-}
-
-// OfflineStatements changes a client's prepared statements while it has no server connection. It implements replay.Statements.
-type OfflineStatements struct {
-	*Client
-	session *State
-}
-
-// Offline returns the statements of the client c, whose state s is.
-func (s *State) Offline(c *Client) OfflineStatements { return OfflineStatements{c, s} }
-
-// Text implements replay.Statements.
-func (o OfflineStatements) Text(name []byte) []byte {
-	if o.session.Names == nil {
-		return nil
-	}
-	return o.session.Names.Known(name)
-}
-
-// Define takes a Parse that no server has seen.
-func (o OfflineStatements) Define(name, text []byte) *pgerr.Error {
-	return o.session.Statements(o.Place).Define(name, text, o.session.SearchPath(o.Deps.Names))
-}
-
-// Forget takes a Close that no server has seen.
-func (o OfflineStatements) Forget(name []byte) {
-	if o.session.Names != nil {
-		o.session.Names.Forget(name)
-	}
 }
 
 // Owner is equal for clients that have logged in as the same user, and have the same role on the same servers. The shard is part of it

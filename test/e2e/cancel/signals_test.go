@@ -326,3 +326,21 @@ func commitsAfterSignals(t *testing.T, l *Lab) {
 	}
 	target.Asks(t, "SELECT count(*) FROM kept", "4")
 }
+
+// Fencepost adds a SET to a RESET of a startup setting. It must stop that when a call takes the statement's name without a server.
+func TestSignalTakesTheNameOfAReset(t *testing.T) {
+	t.Parallel()
+	l := NewLab(t, "")
+	target := MustLogin(t, l.Transaction())
+	for _, at := range []Place{l.Direct(), l.Transaction()} {
+		c := MustLogin(t, at, "options", "-c work_mem=5MB")
+		c.Says(t, "1 2 C[RESET] Z[I]", Parse("", "RESET ALL"), Bind("", ""), Execute("", 0), Sync)
+		c.Says(t, "1 Z[I]", Parse("", "RESET ALL"), Sync)
+		c.Says(t, "1 2 C[SET] Z[I]", Parse("set", "SET work_mem = '6MB'"), Bind("", "set"), Execute("", 0), Sync)
+		c.Says(t, "1 t T Z[I]", Parse("", cancelByID), DescribeStatement(""), Sync)
+		got, err := c.Exchange(1, Bind("", "", fmt.Sprint(target.PID^1<<24)), Execute("", 0), Sync)
+		Must(t, err)
+		Mentions(t, "the answer for another ID", got, "D[f] C[SELECT 1] Z[I]")
+		c.Asks(t, "SHOW work_mem", "6MB")
+	}
+}
