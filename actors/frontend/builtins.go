@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"fencepost/actors/frontend/recovery"
-	"fencepost/actors/frontend/shared"
 	"fencepost/actors/lane"
 	"fencepost/internal/outcome"
 	"fencepost/internal/replay"
@@ -36,8 +35,10 @@ func (f *Frontend) builtinsOfTransaction() *replay.Builtins {
 
 func (f *Frontend) preparedText(name []byte) []byte {
 	switch {
-	case f.Mode == shared.Session:
-		return f.session.BuiltinStatements.Text(name)
+	case f.hasServerInSessionMode() && f.lease.SessionStatements().MayHaveSQLNames:
+		return nil
+	case f.hasServerInSessionMode():
+		return f.lease.SessionStatements().Find(name).Text
 	case f.session.Names == nil:
 		return nil
 	}

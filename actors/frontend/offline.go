@@ -7,6 +7,7 @@ import (
 	"fencepost/actors/frontend/reset"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/request"
+	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
 
@@ -77,6 +78,10 @@ func (f *Frontend) finishOffline(r request.Offline) {
 // From then on only the server keeps that client's statements.
 func (f *Frontend) handOverStatements() {
 	messages := wire.AppendSync(f.session.Names.AppendParses(nil))
+	for sent := range wire.Messages(messages) {
+		m, _ := request.First(sent.Whole)
+		f.lease.SessionStatements().Note(m, sqltext.Read(m.Text(), nil))
+	}
 	f.ask(relay.OwnMessages(relay.BeforeRequest, messages), func(f *Frontend, answers []byte) {
 		if e := relay.FirstError(answers); e != nil {
 			f.fail(e)

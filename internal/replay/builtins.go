@@ -1,7 +1,6 @@
 package replay
 
 import (
-	"bytes"
 	"strings"
 
 	"fencepost/internal/catalog"
@@ -115,57 +114,3 @@ func ObjectionToNames(answers []byte) string {
 	}
 	return ""
 }
-
-// BuiltinStatements are the named statements of a client in session mode that use only built-in functions. Fencepost does not follow the
-// answers to Parse and Close there, so a name counts only if the session has never given it to another text. The zero value has none.
-type BuiltinStatements struct {
-	// texts has nil for every other name.
-	texts map[string][]byte
-	// mayHaveOthers is set once SQL may have prepared a statement, whose name is not known.
-	mayHaveOthers bool
-}
-
-// These bound the memory of one client. Nothing is known of further names and longer texts.
-const (
-	maxStatementNames = 128
-	maxStatementText  = 256
-)
-
-// Note takes a Query or Parse that is being sent, and the facts of its text.
-func (s *BuiltinStatements) Note(m request.Message, facts sqltext.Facts) {
-	if facts.May(sqltext.Prepares | sqltext.Hidden | sqltext.TooLong) {
-		*s = BuiltinStatements{mayHaveOthers: true}
-	}
-	if s.mayHaveOthers || m.Type != wire.MsgParse || m.IsUnnamedParse() {
-		return
-	}
-	parse, isWhole := m.Parse()
-	if parse.Text == nil { // The name has not arrived yet.
-		*s = BuiltinStatements{mayHaveOthers: true}
-		return
-	}
-	name := parse.Name
-	earlier, isTaken := s.texts[string(name)]
-	switch {
-	case isTaken && !bytes.Equal(earlier, parse.Text):
-		s.texts[string(name)] = nil
-	case !isTaken && len(s.texts) < maxStatementNames:
-		s.add(string(name), parse.Text, isWhole)
-	}
-}
-
-func (s *BuiltinStatements) add(name string, text []byte, isWhole bool) {
-	if s.texts == nil {
-		s.texts = map[string][]byte{}
-	}
-	s.texts[name] = nil
-	if !isWhole || len(text) > maxStatementText {
-		return
-	}
-	if _, isAllowed := catalog.BuiltinsOnly(text); isAllowed {
-		s.texts[name] = bytes.Clone(text)
-	}
-}
-
-// Text returns what the statement's Parse had after the name, or nil.
-func (s *BuiltinStatements) Text(name []byte) []byte { return s.texts[string(name)] }

@@ -7,7 +7,6 @@ import (
 	"fencepost/actors/backend/prepared"
 	"fencepost/actors/frontend/cancelkey"
 	"fencepost/internal/catalog"
-	"fencepost/internal/replay"
 	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/state"
@@ -25,8 +24,6 @@ type State struct {
 	Settings state.Settings
 	// Names are the client's prepared statements. It is nil until the first message about one.
 	Names *prepared.Names
-	// BuiltinStatements stands in for Names in session mode, as far as the check for health checks needs it.
-	BuiltinStatements replay.BuiltinStatements
 	// Changes is what the statements since the last inspection may have changed. It is nil while all were harmless.
 	Changes *state.Changes
 

@@ -37,10 +37,6 @@ func (t *Taker) Sends(r *relay.Pass, m request.Message) {
 	case wire.MsgDescribe:
 		object, _ := m.Object()
 		t.follower.Prepare(m.DescribesPortal() && t.follower.IsCommit(request.Significant(object.Name)))
-	case wire.MsgClose:
-		if object, _ := m.Object(); object.IsStatement() {
-			t.statements.Close(request.Significant(object.Name))
-		}
 	case wire.MsgExecute:
 		t.followExecute(r, m)
 	case wire.MsgFlush:
@@ -55,9 +51,6 @@ func (t *Taker) Sends(r *relay.Pass, m request.Message) {
 }
 
 func (t *Taker) followQuery(r *relay.Pass, m request.Message) {
-	if name := r.Text.Facts.Deallocates(); name != "" {
-		t.statements.Close([]byte(name))
-	}
 	if r.IsTracked { // it was replaced by other messages
 		t.follower.LoseTrack()
 	}
@@ -69,7 +62,7 @@ func (t *Taker) followParse(r *relay.Pass, m request.Message) {
 	t.follower.Prepare(r.Text.Facts.Kind == sqltext.Commit)
 	if r.Mode == shared.Session {
 		parse, _ := m.Parse()
-		t.statements.Parse(parse.Name, t.describeText(r, m, catalog.Reach{}))
+		t.SessionStatements().NoteOutcome(parse.Name, t.describeText(r, m, catalog.Reach{}))
 	}
 }
 
@@ -80,7 +73,7 @@ func (t *Taker) followBind(r *relay.Pass, m request.Message) {
 	switch names := r.Session.Names; {
 	case !hasNames:
 	case r.Mode == shared.Session:
-		statement = t.statements.Find(request.Significant(bind.Statement))
+		statement = t.SessionStatements().Find(bind.Statement).Outcome
 	case names != nil:
 		text = r.Reader.PreparedText(names, bind.Statement)
 		known := r.Reader.ReadPrepared(text)

@@ -65,10 +65,7 @@ func describeServer(l *relay.Lease, warnings *seldom.Line) *relay.OwnQuery {
 }
 
 // Answered implements Feature. It notes what the answers mean for later receipts.
-func (t *Taker) Answered(answers conversation.Answers, seen backend.Seen) conversation.Answers {
-	if seen.Failed {
-		t.statements.Failed()
-	}
+func (t *Taker) Answered(answers conversation.Answers, _ backend.Seen) conversation.Answers {
 	switch t.Backend.TakeReceiptProblem() {
 	case outcome.ReceiptRefused:
 		warnOfNoReceipts(t.Lease, t.warnings, "the role may not call txid_current_if_assigned(), pg_current_wal_insert_lsn() or pg_my_temp_schema()")

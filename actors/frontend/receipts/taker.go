@@ -23,8 +23,6 @@ type Taker struct {
 	follower outcome.Follower
 	// warnings is the event loop's line about connections that give no receipts.
 	warnings *seldom.Line
-	// statements are the client's in session mode.
-	statements outcome.SessionStatements
 	// catalog is the trusted one that has judged the statements of the lease. hadOtherCatalogs says that it was not the only one.
 	catalog          *catalog.Catalog
 	hadOtherCatalogs bool
@@ -45,6 +43,9 @@ func (t *Taker) Join(l *relay.Lease, warnings *seldom.Line) *Taker {
 	t.follower.Reset()
 	*t = Taker{Lease: l, follower: t.follower, warnings: warnings}
 	l.Join(t)
+	if l.Mode == shared.Session {
+		l.SessionStatements() // Every Parse matters here, also the first.
+	}
 	return t
 }
 
@@ -158,7 +159,7 @@ func (t *Taker) nextRequestWantsRest(r *relay.Pass) bool {
 		s := &next.Statements[i]
 		statement := outcome.Describe(sqltext.ReadChanges(r.Reader.StatementText(s), s.Facts), s.Facts, code)
 		if r.Mode == shared.Session && s.Text == nil {
-			statement = t.statements.Find(s.Name)
+			statement = t.SessionStatements().Find(s.Name).Outcome
 		}
 		if t.follower.WantsRest(statement) {
 			return true

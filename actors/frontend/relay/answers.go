@@ -14,15 +14,15 @@ func (l *Lease) NoteSeen(seen *backend.Seen) {
 	l.DDL.hasDropped = l.DDL.hasDropped || seen.Dropped
 	if seen.Ready > 0 && l.Server.AtRest() {
 		l.writes.isUnanswered = false
-		l.stepwise.isUnanswered = false
+		l.stepwiseIsUnanswered = false
 	}
 }
 
 // NoteSessionAnswers notes what a chunk of answers says about the client's session.
 func (l *Lease) NoteSessionAnswers(seen *backend.Seen) {
 	session := l.Session
-	if seen.StatementsDropped && session.Names != nil {
-		session.Names.Cleared()
+	if seen.StatementsDropped {
+		l.noteStatementsDropped()
 	}
 	if session.Changes != nil {
 		if seen.Channels == backend.Discarded {
@@ -35,6 +35,24 @@ func (l *Lease) NoteSessionAnswers(seen *backend.Seen) {
 		l.Journal.NoteParameter()
 	}
 	l.AwaitsAnswers = l.AwaitsAnswers && l.StillAwaitsAnswers()
+}
+
+func (l *Lease) noteStatementsDropped() {
+	if l.Session.Names != nil {
+		l.Session.Names.Cleared()
+	}
+	if l.sessionStatements != nil {
+		l.sessionStatements.cleared()
+	}
+}
+
+func (l *Lease) noteFailure(answers conversation.Answers) {
+	if l.HasForeignTempBuffers() {
+		l.noteRefusedTempBuffers(answers)
+	}
+	if l.sessionStatements != nil {
+		l.sessionStatements.failed(answers)
+	}
 }
 
 // StillAwaitsAnswers reports whether a message that waits for answers must go on waiting.
@@ -65,8 +83,8 @@ func (l *Lease) PassAnswers(answers conversation.Answers, seen *backend.Seen) co
 	if seen.ChangedLogins || l.logins.isCarriedOut {
 		l.noteLoginChanges(seen)
 	}
-	if seen.Failed && l.HasForeignTempBuffers() {
-		l.noteRefusedTempBuffers(answers)
+	if seen.Failed {
+		l.noteFailure(answers)
 	}
 	for _, feature := range l.Features {
 		answers = feature.Answered(answers, *seen)

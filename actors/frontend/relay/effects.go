@@ -21,7 +21,7 @@ var hiddenCode = sqltext.Report{Does: sqltext.Hidden | sqltext.Keeps}
 
 // noteStatement notes a statement that is being sent, by its facts and by r.Reach.
 func (r *Pass) noteStatement(facts sqltext.Facts) {
-	r.stepwise.noteRun(facts, r.Reach.Does)
+	r.noteStepwiseRun(facts, r.Reach.Does)
 	r.noteUsage(facts)
 	if r.mayHaveHiddenReset {
 		r.noteAfterHiddenReset(facts)

@@ -60,6 +60,8 @@ type leaseState struct {
 	AwaitsAnswers bool
 	// isInLongQuery is set while the rest of a Query that is too long to be read is yet to be sent.
 	isInLongQuery bool
+	// stepwiseIsUnanswered is set from a statement that commits in steps until the server has answered everything.
+	stepwiseIsUnanswered bool
 	// MayChangeSettings is set once the client has sent anything that may change a setting for the session.
 	MayChangeSettings bool
 	// OnlyPrepares is set for a standby that stands in for a missing primary, and must run nothing.
@@ -75,9 +77,9 @@ type leaseState struct {
 	logins      loginChanges   // oldlogins.go
 	usages      backend.Usages // newcode.go
 
-	stepwise    stepwiseStatements // stepwise.go
-	tempBuffers tempBuffersUse     // tempbuffers.go
-	exposed     *exposedStatements // execute.go
+	sessionStatements *SessionStatements // sessionstatements.go
+	tempBuffers       tempBuffersUse     // tempbuffers.go
+	exposed           *exposedStatements // execute.go
 
 	// explainedReports are the values of backend.Reports that the session's state accounts for. See explainReports.
 	explainedReports backend.Params

@@ -5,6 +5,7 @@ import (
 
 	"fencepost/actors/frontend/client"
 	"fencepost/actors/frontend/shared"
+	"fencepost/internal/catalog"
 	"fencepost/internal/conversation"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/request"
@@ -136,18 +137,33 @@ func (r *Pass) edit() *pgerr.Error {
 		r.SaidTerminate = true
 		r.Waits = true
 	case r.Mode == shared.Session: // nothing is edited; in the other modes the two edit functions announce these changes
-		r.stepwise.noteInSessionMode(m, r.Text.Facts)
-		if m.HasText() {
-			r.announceLoginChanges(r.Text.Facts)
-			r.noteTextInSessionMode(r.Text.Facts)
-			r.Session.BuiltinStatements.Note(*m, r.Text.Facts)
-		}
+		r.noteInSessionMode(m)
 	case m.Type == wire.MsgQuery:
 		return r.editQuery(*m)
 	default:
 		return r.editStatementMessage()
 	}
 	return nil
+}
+
+func (r *Pass) noteInSessionMode(m *request.Message) {
+	facts := &r.Text.Facts
+	if m.HasText() {
+		r.announceLoginChanges(*facts)
+		r.noteTextInSessionMode(*facts)
+	}
+	if m.Type == wire.MsgQuery {
+		r.noteStepwiseRun(*facts, catalog.Unjudged)
+	}
+	switch s := r.sessionStatements; {
+	case s == nil && !needsSessionStatements(m, facts):
+	case m.Type != wire.MsgBind:
+		r.SessionStatements().Note(*m, *facts)
+	case s.hasStepwise:
+		r.noteStepwiseBind(m)
+	default:
+		s.settle()
+	}
 }
 
 // note notes a message that goes to the server, and moves on to its end, or to the end of the chunk.

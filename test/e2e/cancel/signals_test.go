@@ -344,3 +344,14 @@ func TestSignalTakesTheNameOfAReset(t *testing.T) {
 		c.Asks(t, "SHOW work_mem", "6MB")
 	}
 }
+
+// The server has skipped the second Parse, so the name still stands for the first statement.
+func TestSkippedParseMakesNoSignal(t *testing.T) {
+	t.Parallel()
+	l := NewLab(t, "")
+	target, c := MustLogin(t, l.Transaction()), MustLogin(t, l.Session())
+	c.Says(t, "1 Z[I]", Parse("s", "SELECT $1::int < 0"), Sync)
+	c.Says(t, "E[42601] Z[I]", Parse("wrong", "wrong"), CloseStatement("s"), Parse("s", "SELECT pg_terminate_backend($1)"), Sync)
+	c.Says(t, "2 D[f] C[SELECT 1] Z[I]", Bind("", "s", fmt.Sprint(target.PID)), Execute("", 0), Sync)
+	target.Asks(t, "SELECT 1", "1")
+}

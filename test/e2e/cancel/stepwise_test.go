@@ -109,6 +109,49 @@ func TestDisconnectLeavesNothingHalfDone(t *testing.T) {
 	}
 }
 
+// In session mode only the server's answers say which statement a name stands for.
+func TestDisconnectAfterAParseThatHasFailed(t *testing.T) {
+	t.Parallel()
+	l := newStepwiseLab(t)
+	wrong := Parse("wrong", "wrong")
+	cases := []struct {
+		name, answer string
+		batch        []pgproto3.FrontendMessage
+	}{
+		{"s", "E[42P05] Z[I]", Script(Parse("s", "SELECT 1"), Sync)},
+		{"s", "E[42601] Z[I]", Script(wrong, CloseStatement("s"), Parse("s", "SELECT 1"), Sync)},
+		{"", "E[42601] Z[I]", Script(wrong, Parse("", "SELECT 1"), Sync)},
+	}
+	var checks []string
+	for i, test := range cases {
+		named := l.newTable()
+		c := MustLogin(t, l.Session())
+		c.Says(t, "1 Z[I]", Parse(test.name, named("CALL @_fill()")), Sync)
+		c.Says(t, test.answer, test.batch...)
+		Must(t, c.Send(Script(RunNamed(test.name), Sync)...))
+		l.Eventually(i+1, waitsForTable)
+		c.Reset()
+		Await(t, "the connection has left the pool", func() bool { return strings.Count(l.Pooler.Log(), "request runs on outside the pool") > i })
+		checks = append(checks, named(isFilled))
+	}
+
+	// A name that the server has given to another statement is cancelled again.
+	named := l.newTable()
+	c := MustLogin(t, l.Session())
+	c.Says(t, "1 Z[I]", Parse("s", named("CALL @_fill()")), Sync)
+	c.Says(t, "3 1 Z[I]", CloseStatement("s"), Parse("s", named("CREATE INDEX ON @ (n)")), Sync)
+	Must(t, c.Send(Script(RunNamed("s"), Sync)...))
+	l.Eventually(len(cases)+1, waitsForTable)
+	c.Reset()
+	l.Eventually(len(cases), waitsForTable)
+
+	l.blocker.Does(t, "COMMIT")
+	l.AtRest()
+	for _, check := range checks {
+		l.owner.Asks(t, check, "t")
+	}
+}
+
 func TestOtherStatementsAreStillCancelled(t *testing.T) {
 	t.Parallel()
 	l := newStepwiseLab(t)

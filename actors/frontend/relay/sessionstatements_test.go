@@ -1,0 +1,87 @@
+package relay
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"fencepost/internal/conversation"
+	"fencepost/internal/request"
+	"fencepost/internal/sqltext"
+	"fencepost/internal/wire"
+)
+
+// statementsRig plays a client in session mode and its server.
+type statementsRig struct{ *SessionStatements }
+
+func newStatementsRig() statementsRig {
+	var l Lease
+	l.Server = new(conversation.Conversation)
+	l.Server.Reset()
+	return statementsRig{l.SessionStatements()}
+}
+
+func (r statementsRig) send(messages ...pgproto3.FrontendMessage) {
+	for _, message := range messages {
+		m, _ := request.First(wire.AppendMessages(nil, message))
+		r.Note(m, sqltext.Read(m.Text(), nil))
+		r.server.Sent(m.Type)
+	}
+}
+
+// succeed sends a batch, and answers each of its messages.
+func (r statementsRig) succeed(messages ...pgproto3.FrontendMessage) {
+	r.send(append(messages, &pgproto3.Sync{})...)
+	answers := map[byte]byte{wire.MsgParse: wire.MsgParseComplete, wire.MsgClose: wire.MsgCloseComplete}
+	for range messages {
+		r.server.Received(answers[r.server.Next().Type])
+	}
+	r.server.Ready(wire.TxIdle)
+}
+
+// fail sends a batch, and answers it with an error.
+func (r statementsRig) fail(messages ...pgproto3.FrontendMessage) {
+	r.send(append(messages, &pgproto3.Sync{})...)
+	r.server.Received(wire.MsgErrorResponse)
+	r.server.Ready(wire.TxIdle)
+	r.failed(nil)
+}
+
+func closeOf(name string) *pgproto3.Close {
+	return &pgproto3.Close{ObjectType: wire.ObjectStatement, Name: name}
+}
+
+func TestSessionStatementsInAPipeline(t *testing.T) {
+	r := newStatementsRig()
+	r.succeed(&pgproto3.Parse{Name: "s", Query: "CALL p()"})
+	r.send(closeOf("s"), &pgproto3.Parse{Name: "s", Query: "SELECT 1"})
+	if found := r.Find([]byte("s")); found.mayCommitInSteps || found.Text == nil {
+		t.Errorf("a Bind in the batch of the Parse gets %+v", found)
+	}
+	r.send(&pgproto3.Sync{})
+	if found := r.Find([]byte("s")); !found.mayCommitInSteps || found.Text != nil {
+		t.Errorf("a Bind in the next batch gets %+v", found)
+	}
+}
+
+func TestSessionStatementsAreBounded(t *testing.T) {
+	r := newStatementsRig()
+	for i := range 2 * maxSessionNames {
+		name := fmt.Sprint("closed", i)
+		r.succeed(&pgproto3.Parse{Name: name, Query: "SELECT 1"})
+		r.fail(closeOf(name))
+	}
+	r.succeed(&pgproto3.Parse{Name: "new", Query: "SELECT 1"})
+	if r.Find([]byte("new")).Text == nil {
+		t.Error("closed names have filled the table")
+	}
+
+	for i := range 2 * maxSessionNames {
+		r.succeed(&pgproto3.Parse{Name: fmt.Sprint("kept", i), Query: "SELECT 1"})
+	}
+	r.succeed(&pgproto3.Parse{Name: "last", Query: "CALL p()"})
+	if len(r.latest) > maxSessionNames || !r.Find([]byte("last")).mayCommitInSteps {
+		t.Errorf("the table has %d names, and the last is %+v", len(r.latest), r.Find([]byte("last")))
+	}
+}
