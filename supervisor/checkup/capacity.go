@@ -5,12 +5,13 @@ import (
 	"fmt"
 	"slices"
 
+	"fencepost/actors/backend"
 	"fencepost/internal/config"
 )
 
-// ownConnections is how many connections a member opens to a server outside its pools: for monitoring, catalogs, cancels and locks
-// (docs/sizing.md).
-const ownConnections = 7
+// ownConnections is how many connections a member opens to a server outside its pools (docs/sizing.md). Besides those for cancels, it has
+// two for monitoring, two for catalogs and one for locks.
+const ownConnections = backend.MaxSideConnections + 5
 
 // serverRoom is what one server has room for.
 type serverRoom struct {

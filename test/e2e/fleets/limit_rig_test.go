@@ -23,7 +23,7 @@ const (
 	quarter     = 2                       // of an equal share among three, which an idle member keeps
 	mostOfLimit = serverLimit - 2*quarter // at least 80 %
 	crowd       = 30                      // clients that want more than the limit
-	// ownConnections is what docs/fleet.md states for each member, outside the limit.
+	// ownConnections is what each member needs outside the limit, unless its clients cancel by process ID (docs/sizing.md).
 	ownConnections = 7
 )
 

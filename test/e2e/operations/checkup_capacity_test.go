@@ -50,13 +50,13 @@ func TestCheckProposesTheFleetsLimit(t *testing.T) {
 	l := BareLab(t)
 	var room int
 	Must(t, l.Node.QueryRow(t.Context(), "SELECT current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int", &room))
-	fitting := room - 4*7
+	fitting := room - 4*11
 	proposal := fmt.Sprintf("has room for fleet_max_server_connections = %d with up to 4 members", fitting)
 	for limit, warning := range map[int]string{
-		0:           "set fleet_max_server_connections",
-		fitting:     "",
-		fitting + 7: "",
-		fitting + 8: fmt.Sprintf("the fleet may open %d pooled connections and 21 others. Lower fleet_max_server_connections", fitting+8),
+		0:            "set fleet_max_server_connections",
+		fitting:      "",
+		fitting + 11: "",
+		fitting + 12: fmt.Sprintf("the fleet may open %d pooled connections and 33 others. Lower fleet_max_server_connections", fitting+12),
 	} {
 		f, err := product.Lay(product.Config{Dir: t.TempDir(), Settings: product.Settings{
 			"fencepost": {"default_pool_size": 50000, "max_client_conn": 1000000},
