@@ -45,7 +45,6 @@ type durable struct {
 	attached    Attach
 	meta        meta
 	settings    map[string]string
-	mayDiffer   []string
 	alike       map[string]string
 	differences []drift.Difference
 	ready       bool

@@ -169,11 +169,10 @@ type (
 	SetLoad struct{ Clients, Servers uint32 }
 	// SetSettings gives the settings that members should have in common, as text by key; no secrets.
 	SetSettings struct {
-		Settings map[string]string
-		// MayDiffer are keys whose differences are not reported. They stay in Settings because version 0.4 compares them.
-		MayDiffer []string
-		// Alike are the settings for package drift.
+		// Alike are the settings that package drift compares.
 		Alike map[string]string
+		// Settings are those that versions 0.4 and 0.5 expect beside them.
+		Settings map[string]string
 	}
 	// PublishSummary sends this member's findings to the members that read them. Text has 1 to MaxSummary bytes. It may be lost, and
 	// expires after SummaryLasts, so the sender repeats it. Nothing answers.

@@ -372,8 +372,8 @@ func TestSettingsThatDiffer(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		n := newMemnet(19)
 		proxies := memFleet(t, n, 2, nil)
-		proxies[0].send(&SetSettings{Settings: map[string]string{"shards.main.hosts": "10.0.0.1:5432", "evidence_ttl": "3s"}})
-		proxies[1].send(&SetSettings{Settings: map[string]string{"shards.main.hosts": "10.0.0.2:5432", "evidence_ttl": "3s"}})
+		proxies[0].send(&SetSettings{Alike: map[string]string{"shards.main.hosts": "10.0.0.1:5432", "evidence_ttl": "3s"}})
+		proxies[1].send(&SetSettings{Alike: map[string]string{"shards.main.hosts": "10.0.0.2:5432", "evidence_ttl": "3s"}})
 		proxies[1].send(&SetDraining{true})
 		proxies[1].send(&SetLoad{Clients: 12, Servers: 3})
 		eventually(t, 30*time.Second, "told", func() bool { return len(proxies[0].row("m1").Differs) > 0 && proxies[0].row("m1").Clients == 12 })
@@ -384,22 +384,9 @@ func TestSettingsThatDiffer(t *testing.T) {
 		if !r.Draining || r.Servers != 3 || r.RoundTrip == 0 || r.PeerID != 2 || r.Version != "v1" || r.State != Alive {
 			t.Errorf("%+v", r)
 		}
-		proxies[1].send(&SetSettings{Settings: map[string]string{"shards.main.hosts": "10.0.0.1:5432", "evidence_ttl": "3s"}})
+		proxies[1].send(&SetSettings{Alike: map[string]string{"shards.main.hosts": "10.0.0.1:5432", "evidence_ttl": "3s"}})
 		eventually(t, 30*time.Second, "the same", func() bool { r := proxies[0].row("m1"); return r.Differs == nil })
 		closeAll(proxies)
-	})
-}
-
-func TestSettingsThatMayDiffer(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		proxies := memFleet(t, newMemnet(19), 2, nil)
-		defer closeAll(proxies)
-		proxies[0].send(&SetSettings{Settings: map[string]string{"size": "3"}, MayDiffer: []string{"size"}})
-		proxies[1].send(&SetSettings{Settings: map[string]string{"size": "5"}})
-		time.Sleep(30 * time.Second)
-		if lenient, strict := proxies[0].row("m1"), proxies[1].row("m0"); lenient.Differs != nil || strict.Differs == nil {
-			t.Errorf("where it may differ: %+v; where it may not: %+v", lenient, strict)
-		}
 	})
 }
 

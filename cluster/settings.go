@@ -12,8 +12,8 @@ import (
 	"fencepost/internal/metrics"
 )
 
-// This file compares the members' settings. There are two sets, each with a digest in the metadata. SetSettings.Settings cannot grow,
-// because version 0.4 would report a difference. SetSettings.Alike is compared among later versions, for the findings.
+// This file compares the members' settings, which are those in SetSettings.Alike. SetSettings.Settings is an older and smaller set, with a
+// digest of its own in the metadata. Versions 0.4 and 0.5 expect it, and it is all that version 0.4 tells.
 
 // settingsVerb asks a member for its settings. No operation of others has a name like that.
 const settingsVerb = "\x00settings"
@@ -59,7 +59,6 @@ func (f *fleet) settingsRows() (rows [][]string) {
 
 func (f *fleet) setSettings(msg *SetSettings) {
 	f.settings = maps.Clone(msg.Settings)
-	f.mayDiffer = msg.MayDiffer
 	f.alike = maps.Clone(msg.Alike)
 	f.meta.Settings = digestOf(f.settings)
 	f.meta.Alike = digestOf(f.alike)
@@ -114,36 +113,23 @@ func (f *fleet) settingsArrived(m *member, rows [][]string) {
 		m.alike = f.alikeOfOlder(theirs)
 	}
 	f.findDifferences()
-	own := map[string]string{}
-	maps.Copy(own, f.settings)
-	for k, v := range f.alike {
-		_, isInFirstSet := own[k]
-		if other, isKnown := m.alike[k]; isKnown && !isInFirstSet && !drift.IsLocal(k) {
-			own[k], theirs[k] = v, other
-		}
-	}
-	f.listDiffering(m, own, theirs)
+	f.listDiffering(m)
 }
 
 // listDiffering is for SHOW FLEET and the log.
-func (f *fleet) listDiffering(m *member, own, theirs map[string]string) {
-	keys := maps.Clone(own)
-	maps.Copy(keys, theirs)
-	for _, k := range f.mayDiffer {
-		delete(keys, k)
-	}
+func (f *fleet) listDiffering(m *member) {
+	both := []drift.Member{{Name: "here", Settings: f.alike}, {Name: "there", Settings: m.alike}}
 	m.differs = nil
-	for _, k := range slices.Sorted(maps.Keys(keys)) {
-		ours, here := own[k]
-		other, there := theirs[k]
-		if here == there && ours == other {
+	for _, d := range drift.Compare(time.Now(), both, nil) {
+		if drift.IsLocal(d.Key) {
 			continue
 		}
 		if len(m.differs) == maxDiffers {
 			m.differs = append(m.differs, "and more")
 			break
 		}
-		m.differs = append(m.differs, fmt.Sprintf("%s: %s here, %s there", k, shown(ours, here), shown(other, there)))
+		values := d.ByMember()
+		m.differs = append(m.differs, fmt.Sprintf("%s: %.200q here, %.200q there", d.Key, values["here"], values["there"]))
 	}
 	if len(m.differs) > 0 {
 		f.cfg.Log.Warn().Str("member", m.Member).Strs("settings", m.differs).Msg("fleet: a member's settings differ")
@@ -151,30 +137,28 @@ func (f *fleet) listDiffering(m *member, own, theirs map[string]string) {
 }
 
 // alikeOfOlder makes a second set for a member of version 0.4. The two sets write some values differently, so where the first
-// sets agree, it gets this member's value.
+// sets agree, it gets this member's value. The order of hosts does not count.
 func (f *fleet) alikeOfOlder(theirs map[string]string) map[string]string {
-	alike := map[string]string{}
-	for k, own := range f.alike {
-		other, isTold := theirs[k]
-		shard, isPromotion := strings.CutSuffix(k, ".on_promotion")
+	sorted := func(list string) []string { return slices.Sorted(strings.SplitSeq(list, ", ")) }
+	alike := map[string]string{"fleet.fleet_max_server_connections": "0"} // That version does not obey the limit.
+	var shards []string
+	for k := range theirs {
+		if shard, isHosts := strings.CutSuffix(k, ".hosts"); isHosts {
+			shards = append(shards, strings.TrimPrefix(shard, "shards."))
+			alike[shard+".on_promotion"] = "follow" // That version leaves the default out.
+		}
+	}
+	alike[drift.Shards] = strings.Join(shards, drift.Separator)
+	for k, other := range theirs {
+		own, isCompared := f.alike[k]
 		switch {
-		case isTold && other == f.settings[k]:
+		case isCompared && slices.Equal(sorted(other), sorted(f.settings[k])):
 			alike[k] = own
-		case isTold:
+		case isCompared:
 			alike[k] = other
-		case isPromotion && theirs[shard+".hosts"] != "": // That version leaves the default out.
-			alike[k] = "follow"
 		}
 	}
 	return alike
-}
-
-func shown(v string, there bool) string {
-	if !there {
-		return "not set"
-	}
-	v = strings.ReplaceAll(v, drift.Separator, ", ")
-	return fmt.Sprintf("%q", v[:min(len(v), 200)])
 }
 
 // findDifferences runs whenever settings or members have changed. A draining member is left out, because its settings end with it.

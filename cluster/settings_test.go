@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"maps"
 	"testing"
 	"time"
 
@@ -40,4 +41,26 @@ func TestDifferencesSettleUnlessTheyMove(t *testing.T) {
 		proxies[2].send(&SetDraining{true})
 		expect("", 0)
 	})
+}
+
+func TestSettingsOfVersion04(t *testing.T) {
+	f := &fleet{cfg: &Config{}, durable: &durable{
+		settings: map[string]string{"shards.main.hosts": "a auto, b auto", "fleet.fleet_size": "3"},
+		alike:    map[string]string{"shards": "main", "shards.main.hosts": "a, b", "shards.main.on_promotion": "follow", "fleet.fleet_max_server_connections": "0"},
+	}}
+	for _, c := range []struct{ key, value, want string }{
+		{"shards.main.hosts", "b auto, a auto", "[]"},
+		{"fleet.fleet_size", "5", "[]"},
+		{"shards.main.hosts", "a auto", `[shards.main.hosts: "a, b" here, "a auto" there]`},
+		{"shards.main.on_promotion", "hold", `[shards.main.on_promotion: "follow" here, "hold" there]`},
+		{"shards.more.hosts", "c auto", `[shards.more: "missing" here, "present" there]`},
+	} {
+		theirs := maps.Clone(f.settings)
+		theirs[c.key] = c.value
+		m := &member{alike: f.alikeOfOlder(theirs)}
+		f.listDiffering(m)
+		if got := fmt.Sprint(m.differs); got != c.want {
+			t.Errorf("%s = %s: %s", c.key, c.value, got)
+		}
+	}
 }

@@ -86,13 +86,8 @@ func (s *Fencepost) tellFleet() {
 // Fleet implements admin.Operations: the fleet's actor, nil without a fleet.
 func (s *Fencepost) Fleet() *actor.PID { return s.tree.fleet }
 
-// settingsToCompare lets members that were started for different sizes of the fleet agree, unless fleet_size divides a limit.
 func settingsToCompare(cfg *config.Config) *cluster.SetSettings {
-	msg := &cluster.SetSettings{Settings: common(cfg), Alike: cfg.Alike()}
-	if cfg.Fleet.MaxDBConnections == 0 {
-		msg.MayDiffer = []string{"fleet.fleet_size"}
-	}
-	return msg
+	return &cluster.SetSettings{Alike: cfg.Alike(), Settings: olderSettings(cfg)}
 }
 
 // describeFleet needs a fleet. The description is empty if the fleet's actor does not answer within stopLimit.
@@ -107,9 +102,9 @@ func (s *Fencepost) describeFleet() cluster.Description {
 	}
 }
 
-// common are the settings that version 0.4 compares, by key. It would report a difference for any further key, so those belong in
-// config.Alike. Only fleet_max_server_connections is here, because that version does not obey it.
-func common(cfg *config.Config) map[string]string {
+// olderSettings are the settings that version 0.4 compares. They are a wire format: versions 0.4 and 0.5 report a difference if a key
+// is added, left out or written in another way. To compare a new setting, give its field the tag "compare".
+func olderSettings(cfg *config.Config) map[string]string {
 	all := map[string]string{}
 	for name, sh := range cfg.Shards {
 		var hosts []string
@@ -124,11 +119,10 @@ func common(cfg *config.Config) map[string]string {
 			all["shards."+name+".on_promotion"] = string(sh.OnPromotion)
 		}
 	}
-	if f := cfg.Fleet; f != nil {
-		all["fleet.fleet_size"], all["fleet.fleet_max_db_connections"], all["fleet.isolated"] = fmt.Sprint(f.Size), fmt.Sprint(f.MaxDBConnections), string(f.Isolated)
-		if f.MaxServerConnections > 0 {
-			all["fleet.fleet_max_server_connections"] = fmt.Sprint(f.MaxServerConnections)
-		}
+	f := cfg.Fleet
+	all["fleet.fleet_size"], all["fleet.fleet_max_db_connections"], all["fleet.isolated"] = fmt.Sprint(f.Size), fmt.Sprint(f.MaxDBConnections), string(f.Isolated)
+	if f.MaxServerConnections > 0 {
+		all["fleet.fleet_max_server_connections"] = fmt.Sprint(f.MaxServerConnections)
 	}
 	return all
 }

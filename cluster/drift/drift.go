@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"fencepost/internal/config"
 )
 
 // Grace is how long a difference may stay as it is, and still count as a change that is being rolled out.
@@ -56,26 +58,27 @@ func (d Difference) Setting() string {
 	return d.Key[strings.LastIndexByte(d.Key, '.')+1:]
 }
 
-// mustAgree are the settings of [fencepost] that decide where a client's statements go and how they behave.
-var mustAgree = []string{"pool_mode", "reads", "auth_type", "client_tls_sslmode", "server_tls_sslmode", "session_isolation",
-	"failover_enabled", "failover_replay_session_state", "failover_replay_transactions", "resolve_commits",
-	"query_wait_timeout", "query_timeout", "idle_transaction_timeout", "transaction_timeout", "client_idle_timeout"}
+// splitKey takes a key apart. The name is empty for [fencepost] and [fleet], and may have dots.
+func splitKey(key string) (section, name, setting string) {
+	section, rest, _ := strings.Cut(key, ".")
+	dot := strings.LastIndexByte(rest, '.')
+	return section, rest[:max(dot, 0)], rest[dot+1:]
+}
 
 // IsLocal reports whether members may differ in a key on purpose. It is compared only to explain why one member fails alone.
 func IsLocal(key string) bool {
-	section, setting, _ := strings.Cut(key, ".")
-	switch section {
-	case "fencepost":
-		return !slices.Contains(mustAgree, setting)
-	case Databases:
-		return strings.HasSuffix(setting, ".pool_size") || strings.Contains(setting, ".max_db_")
+	section, name, setting := splitKey(key)
+	comparison := config.ComparisonOf(section, setting)
+	if comparison == "" || name == "" && section != "fencepost" { // The key names a whole section, or a setting of a later version.
+		return section == "fencepost" || section == Users
 	}
-	return section == Users
+	return comparison == config.CompareLocal
 }
 
 // RisksData reports whether the members can disagree about where writes go.
 func (d Difference) RisksData() bool {
-	return slices.Contains([]string{"on_promotion", "on_two_writers", "hosts", "system_identifier", "isolated", "source_policy", "shard", "dbname"}, d.Setting())
+	section, _, _ := splitKey(d.Key)
+	return config.ComparisonOf(section, d.Setting()) == config.CompareData
 }
 
 // HasSettled reports whether the difference has outlasted Grace, and any rollout.

@@ -8,23 +8,29 @@ import (
 	"strings"
 )
 
-// The members of a fleet compare these settings. Secrets and SQL must not be listed, because the values travel.
-var (
-	alikeInShard = []string{"system_identifier", "evidence_ttl", "on_two_writers", "on_promotion", "failover_policy", "source_policy",
-		"max_lag_time", "max_lag_bytes", "server_tls_sslmode"}
-	alikeInDatabase = []string{"shard", "user", "target", "fence", "pool_mode", "reads", "timezone", "max_db_connections", "max_db_client_connections"}
-	alikeInFleet    = []string{"isolated", "fleet_max_db_connections", "fleet_max_server_connections"}
+// Comparison says what it means if the members of a fleet differ in a setting. It is the tag "compare" of the setting's field.
+// The values of such fields travel to the other members, so secrets, SQL and other free text must not have the tag.
+type Comparison string
+
+// The values of the tag "compare".
+const (
+	CompareData      Comparison = "data"      // The members can disagree about where writes go.
+	CompareBehaviour Comparison = "behaviour" // Clients are treated differently.
+	CompareLocal     Comparison = "local"     // They may differ on purpose. It is compared only to explain why one member fails alone.
 )
 
-// isCompared selects all of [fencepost] but free text, which can be secret, and what only identifies a member or concerns its log.
-func isCompared(key string, value any) bool {
-	switch value.(type) {
-	case string, []string, Secret:
-		return slices.Contains([]string{"proxy_protocol_networks", "ignore_startup_parameters", "track_extra_parameters",
-			"client_tls_protocols", "server_tls_protocols"}, key)
+var comparedSections = map[string][]setting{
+	"fencepost": fencepostSettings, "fleet": fleetSettings, "shards": shardSettings, "databases": databaseSettings,
+}
+
+// ComparisonOf returns the tag of a setting, such as "pool_mode" in "databases". It is empty if the setting is unknown or has none.
+func ComparisonOf(section, key string) Comparison {
+	for _, s := range comparedSections[section] {
+		if s.key == key {
+			return s.compare
+		}
 	}
-	isAboutLog := strings.HasPrefix(key, "log_") || strings.HasPrefix(key, "syslog")
-	return !isAboutLog && key != "listen_port" && key != "peer_id"
+	return ""
 }
 
 // Alike returns the settings that the members of a fleet compare, under keys such as "shards.main.on_promotion". The keys
@@ -34,31 +40,27 @@ func (c *Config) Alike() map[string]string {
 		"shards":    strings.Join(slices.Sorted(maps.Keys(c.Shards)), "\n"),
 		"databases": strings.Join(slices.Sorted(maps.Keys(c.Databases)), "\n"),
 	}
-	add := func(prefix string, section any, settings []setting, keys []string) {
+	add := func(prefix string, section any, settings []setting) {
 		for _, s := range settings {
-			if slices.Contains(keys, s.key) {
+			if s.compare != "" {
 				all[prefix+"."+s.key] = formatValue(reflect.ValueOf(section).Elem().Field(s.index).Interface())
 			}
 		}
 	}
-	for _, s := range fencepostSettings {
-		if value := reflect.ValueOf(&c.Fencepost).Elem().Field(s.index).Interface(); isCompared(s.key, value) {
-			all["fencepost."+s.key] = formatValue(value)
-		}
-	}
+	add("fencepost", &c.Fencepost, fencepostSettings)
 	if !c.looksUp() { // Otherwise a user need not be listed.
 		all["users"] = strings.Join(sortedKeys(c.Users), "\n")
 	}
-	add("fleet", c.Fleet, fleetSettings, alikeInFleet)
-	if c.Fleet.MaxDBConnections > 0 { // Only then does the size divide a limit.
-		add("fleet", c.Fleet, fleetSettings, []string{"fleet_size"})
+	add("fleet", c.Fleet, fleetSettings)
+	if c.Fleet.MaxDBConnections == 0 { // The size then divides no limit.
+		delete(all, "fleet.fleet_size")
 	}
 	for name, shard := range c.Shards {
-		add("shards."+name, shard, shardSettings, alikeInShard)
+		add("shards."+name, shard, shardSettings)
 		all["shards."+name+".hosts"] = sortedHosts(shard.Hosts)
 	}
 	for name, db := range c.Databases {
-		add("databases."+name, db, databaseSettings, alikeInDatabase)
+		add("databases."+name, db, databaseSettings)
 		all["databases."+name+".dbname"] = cmp.Or(db.DBName, name)
 		all["databases."+name+".pool_size"] = formatValue(db.PoolSize.Or(c.Fencepost.DefaultPoolSize))
 	}

@@ -16,20 +16,20 @@ type Fencepost struct {
 	ListenPort int `key:"listen_port" default:"6432" min:"1" max:"65535" reload:"restart"`
 	// Length of the kernel's queue of connections that have not been accepted yet. Raise it if many clients connect at the same
 	// moment. The kernel caps it at net.core.somaxconn.
-	ListenBacklog int `key:"listen_backlog" default:"4096" min:"1" max:"65535" unit:"connections" reload:"restart"`
+	ListenBacklog int `key:"listen_backlog" default:"4096" min:"1" max:"65535" unit:"connections" reload:"restart" compare:"local"`
 	// Addresses or networks of load balancers that use the PROXY protocol, such as "10.0.1.0/28". Set it to see clients' real
 	// addresses. Connections from there must begin with a PROXY header (version 1 or 2), and a header from anywhere else is
 	// refused. List only load balancers, because a listed machine can claim any client address. On admin_http the header is
 	// optional and ignored.
-	ProxyProtocolNetworks []string `key:"proxy_protocol_networks" default:"" reload:"yes"`
+	ProxyProtocolNetworks []string `key:"proxy_protocol_networks" default:"" reload:"yes" compare:"local"`
 	// Directory of the Unix socket .s.PGSQL.<listen_port>. "" disables the socket. A name that starts with @ is in Linux's
 	// abstract namespace.
 	UnixSocketDir string `key:"unix_socket_dir" default:"/tmp" reload:"restart"`
 	// Permissions of the Unix socket, in octal. Not used in the abstract namespace.
-	UnixSocketMode fs.FileMode `key:"unix_socket_mode" default:"0777" max:"0777" reload:"restart"`
+	UnixSocketMode fs.FileMode `key:"unix_socket_mode" default:"0777" max:"0777" reload:"restart" compare:"local"`
 	// Let several processes listen on the same port, so that a new process can accept clients while the old one shuts down. It
 	// also applies to admin_http.
-	SoReuseport bool `key:"so_reuseport" default:"false" reload:"restart"`
+	SoReuseport bool `key:"so_reuseport" default:"false" reload:"restart" compare:"local"`
 	// File to write the process ID to. "" writes no file.
 	Pidfile string `key:"pidfile" default:"" reload:"restart"`
 	// System user to switch to when Fencepost is started as root. With "", the user does not change. Keys, certificates and
@@ -41,169 +41,169 @@ type Fencepost struct {
 	PeerID int `key:"peer_id" default:"0" min:"0" max:"16383" reload:"restart"`
 	// Number of event loops, the threads that serve connections. Raise it when the process keeps one core busy. "auto" starts
 	// one for each available core, at most 8. All loops share each pool's connections.
-	EventLoops int `key:"event_loops" default:"1" min:"1" max:"256" reload:"restart"`
+	EventLoops int `key:"event_loops" default:"1" min:"1" max:"256" reload:"restart" compare:"local"`
 	// How the event loops read and write sockets. "auto" takes the first of "io_uring", "aio", "epoll" and "portable" that
 	// works. The first two save system calls under load; if you name one that the system forbids, Fencepost warns and uses
 	// epoll. Choose "aio" if your security policy rules out io_uring. "portable" is slower and runs on every system.
 	// SHOW LOOPS shows which one is in use.
-	EventLoop EventLoopKind `key:"event_loop" default:"auto" reload:"restart"`
+	EventLoop EventLoopKind `key:"event_loop" default:"auto" reload:"restart" compare:"local"`
 
 	// When a server connection returns to its pool: "session" (when the client disconnects), "transaction" (after each
 	// transaction) or "statement" (after each statement; transaction blocks are refused). See docs/pool-modes.md.
-	PoolMode PoolMode `group:"Pools" key:"pool_mode" default:"transaction" reload:"yes"`
+	PoolMode PoolMode `group:"Pools" key:"pool_mode" default:"transaction" reload:"yes" compare:"behaviour"`
 	// Maximum number of server connections in a pool. There is one pool for each pair of database and server user. Raise it if
 	// clients wait although the server has spare capacity. See docs/sizing.md.
-	DefaultPoolSize int `key:"default_pool_size" default:"20" min:"1" max:"100000" unit:"connections" reload:"yes"`
+	DefaultPoolSize int `key:"default_pool_size" default:"20" min:"1" max:"100000" unit:"connections" reload:"yes" compare:"local"`
 	// Number of server connections that a pool keeps open once it has been used. Set it so that the first clients after a quiet
 	// period need not wait for server logins.
-	MinPoolSize int `key:"min_pool_size" default:"0" min:"0" max:"100000" unit:"connections" reload:"yes"`
+	MinPoolSize int `key:"min_pool_size" default:"0" min:"0" max:"100000" unit:"connections" reload:"yes" compare:"local"`
 	// Maximum number of client connections. Further clients are refused. Each client and each server connection needs a file
 	// descriptor. If the limit on open files (ulimit -n) is too low, Fencepost logs at startup how many clients it can serve.
-	MaxClientConn int `key:"max_client_conn" default:"1000" min:"1" max:"1000000" unit:"connections" reload:"yes"`
+	MaxClientConn int `key:"max_client_conn" default:"1000" min:"1" max:"1000000" unit:"connections" reload:"yes" compare:"local"`
 	// Maximum number of connections from all pools of one database to one server. It limits a database with many users, each of
 	// whom has a pool. 0 is no limit.
-	MaxDBConnections int `key:"max_db_connections" default:"0" min:"0" max:"100000" unit:"connections" reload:"yes"`
+	MaxDBConnections int `key:"max_db_connections" default:"0" min:"0" max:"100000" unit:"connections" reload:"yes" compare:"local"`
 	// Maximum number of client connections to one database. It keeps one database's clients from using up max_client_conn. 0 is
 	// no limit.
-	MaxDBClientConnections int `key:"max_db_client_connections" default:"0" min:"0" max:"1000000" unit:"connections" reload:"yes"`
+	MaxDBClientConnections int `key:"max_db_client_connections" default:"0" min:"0" max:"1000000" unit:"connections" reload:"yes" compare:"local"`
 	// Maximum number of client connections of one user. 0 is no limit.
-	MaxUserClientConnections int `key:"max_user_client_connections" default:"0" min:"0" max:"1000000" unit:"connections" reload:"yes"`
+	MaxUserClientConnections int `key:"max_user_client_connections" default:"0" min:"0" max:"1000000" unit:"connections" reload:"yes" compare:"local"`
 	// Reuse the server connection that has been idle longest. This spreads the load if one address leads to several servers. By
 	// default Fencepost reuses the most recently used connection, so that surplus ones can time out.
-	ServerRoundRobin bool `key:"server_round_robin" default:"false" reload:"yes"`
+	ServerRoundRobin bool `key:"server_round_robin" default:"false" reload:"yes" compare:"local"`
 
 	// Keep a client's session when its server connection is lost, if that is safe. A read that is proved to have no side effects
 	// is replayed on another connection. A write or an open transaction gets an error. With false, a client is always
 	// disconnected if its server connection is lost during a request or a transaction. Fencepost follows a new primary with
 	// either value. See docs/replay.md.
-	FailoverEnabled bool `group:"Lost server connections" key:"failover_enabled" default:"true" reload:"yes"`
+	FailoverEnabled bool `group:"Lost server connections" key:"failover_enabled" default:"true" reload:"yes" compare:"behaviour"`
 	// How long a request that has lost its server connection waits for another one. Raise it if your failovers last longer.
 	// query_wait_timeout and query_timeout also apply.
-	FailoverMaxReconnect time.Duration `key:"failover_max_reconnect" default:"10s" min:"1ms" max:"8760h" reload:"yes"`
+	FailoverMaxReconnect time.Duration `key:"failover_max_reconnect" default:"10s" min:"1ms" max:"8760h" reload:"yes" compare:"local"`
 	// Maximum size of a request or transaction that can be replayed. Each server connection keeps a copy of up to this size.
 	// Raise it if SHOW FAILOVERS reports the reason too_long.
-	FailoverMaxRequest int `key:"failover_max_request" default:"16384" min:"0" max:"1048576" unit:"bytes" reload:"yes"`
+	FailoverMaxRequest int `key:"failover_max_request" default:"16384" min:"0" max:"1048576" unit:"bytes" reload:"yes" compare:"local"`
 	// Functions that you declare safe to run twice, as schema.name. A read that calls one of your own SQL or PL/pgSQL functions,
 	// or a volatile function, is replayed only if the function is listed here.
 	FailoverReplayFunctions []string `key:"failover_replay_functions" example:"pg_catalog.random,public.price_of" reload:"yes"`
 	// Track settings and prepared statements in session mode too, so that a session can continue on another server connection. A
 	// change applies to clients that log in afterwards.
-	FailoverReplaySessionState bool `key:"failover_replay_session_state" default:"false" reload:"yes"`
+	FailoverReplaySessionState bool `key:"failover_replay_session_state" default:"false" reload:"yes" compare:"behaviour"`
 	// Replay an open READ COMMITTED transaction on another server connection if it is proved to have only read. The transaction
 	// continues if all results are the same as before, and fails with 40001 otherwise. This costs CPU time, because Fencepost
 	// hashes every result.
-	FailoverReplayTransactions bool `key:"failover_replay_transactions" default:"false" reload:"yes"`
+	FailoverReplayTransactions bool `key:"failover_replay_transactions" default:"false" reload:"yes" compare:"behaviour"`
 	// When a server connection is lost during a commit, find out whether the transaction committed. The client then gets success
 	// or an error that is safe to retry, instead of 08007. This costs one small query for each writing transaction, and an extra
 	// round trip for a write outside a transaction. failover_max_reconnect limits the wait for the new primary. See
 	// docs/resolve-commits.md.
-	ResolveCommits bool `key:"resolve_commits" default:"false" reload:"yes"`
+	ResolveCommits bool `key:"resolve_commits" default:"false" reload:"yes" compare:"behaviour"`
 
 	// How long a client may wait for a server connection before its query fails. It also limits the wait for a new primary, so
 	// keep it longer than a failover lasts. "0s" is no limit.
-	QueryWaitTimeout time.Duration `group:"Time limits and server connections" key:"query_wait_timeout" default:"2m" min:"0s" max:"8760h" reload:"yes"`
+	QueryWaitTimeout time.Duration `group:"Time limits and server connections" key:"query_wait_timeout" default:"2m" min:"0s" max:"8760h" reload:"yes" compare:"behaviour"`
 	// Send a NOTICE to a client that has waited this long for a server connection. "0s" disables the notice.
-	QueryWaitNotify time.Duration `key:"query_wait_notify" default:"0s" min:"0s" max:"8760h" reload:"yes"`
+	QueryWaitNotify time.Duration `key:"query_wait_notify" default:"0s" min:"0s" max:"8760h" reload:"yes" compare:"local"`
 	// Time limit for connecting and logging in to a server.
-	ServerConnectTimeout time.Duration `key:"server_connect_timeout" default:"15s" min:"1ms" max:"8760h" reload:"yes"`
+	ServerConnectTimeout time.Duration `key:"server_connect_timeout" default:"15s" min:"1ms" max:"8760h" reload:"yes" compare:"local"`
 	// Maximum delay between failed attempts to connect to a server. The delay starts at 100 ms, grows with each failure, and is
 	// reset by a success.
-	ServerLoginRetry time.Duration `key:"server_login_retry" default:"15s" min:"100ms" max:"8760h" reload:"yes"`
+	ServerLoginRetry time.Duration `key:"server_login_retry" default:"15s" min:"100ms" max:"8760h" reload:"yes" compare:"local"`
 	// Close a server connection that has been idle this long, unless the pool would shrink below min_pool_size. "0s" is no
 	// limit.
-	ServerIdleTimeout time.Duration `key:"server_idle_timeout" default:"10m" min:"0s" max:"8760h" reload:"yes"`
+	ServerIdleTimeout time.Duration `key:"server_idle_timeout" default:"10m" min:"0s" max:"8760h" reload:"yes" compare:"local"`
 	// Close a server connection of this age as soon as no client is using it. Lower it if server processes accumulate memory.
 	// "0s" closes each connection after its first use.
-	ServerLifetime time.Duration `key:"server_lifetime" default:"1h" min:"0s" max:"8760h" reload:"yes"`
+	ServerLifetime time.Duration `key:"server_lifetime" default:"1h" min:"0s" max:"8760h" reload:"yes" compare:"local"`
 	// SQL that cleans up a server connection after a client in session mode disconnects. "" runs nothing.
 	ServerResetQuery string `key:"server_reset_query" default:"DISCARD ALL" reload:"yes"`
 	// Maximum number of prepared statements on each server connection, in transaction and statement mode. The least recently
 	// used one is closed to make room. Raise it if the application regularly uses more distinct statements. With 0, a named
 	// statement lasts only until its transaction ends.
-	MaxPreparedStatements int `key:"max_prepared_statements" default:"200" min:"0" max:"100000" unit:"statements" reload:"yes"`
+	MaxPreparedStatements int `key:"max_prepared_statements" default:"200" min:"0" max:"100000" unit:"statements" reload:"yes" compare:"local"`
 	// Memory limit for the prepared statements of all clients together. Identical SQL is stored once. Preparing a named statement
 	// fails with 54000 if it would exceed the limit. Unnamed statements still run. 0 is no limit.
-	MaxPreparedBytes int64 `key:"max_prepared_bytes" default:"268435456" min:"0" max:"1000000000000" unit:"bytes" reload:"yes"`
+	MaxPreparedBytes int64 `key:"max_prepared_bytes" default:"268435456" min:"0" max:"1000000000000" unit:"bytes" reload:"yes" compare:"local"`
 	// Automatically prepare a SELECT that clients often send as an unnamed statement outside a transaction. This saves the
 	// server most of the parsing, and also the planning if there are no parameters. The statement is parsed again every second
 	// and after DDL. See docs/fewer-trips.md.
-	PrepareUnnamed bool `key:"prepare_unnamed" default:"false" reload:"yes"`
+	PrepareUnnamed bool `key:"prepare_unnamed" default:"false" reload:"yes" compare:"local"`
 	// In transaction mode, acknowledge a BEGIN at once, and send it to the server with the transaction's first statement.
 	// This saves a round trip and occupies the server connection for less time. now() then returns the time of that first
 	// statement.
-	DeferBegin bool `key:"defer_begin" default:"false" reload:"yes"`
+	DeferBegin bool `key:"defer_begin" default:"false" reload:"yes" compare:"local"`
 	// When Fencepost checks and resets a server session, so that state from triggers and functions does not reach the next
 	// client. It applies in transaction and statement mode. "auto" skips the check when the catalog shows that the statements
 	// cannot change the session. "always" checks after every transaction. "text" checks only when the client's own SQL changes
 	// the session, and never reads the catalog. With "text", state from triggers and functions reaches the next client, as in
 	// PgBouncer. See docs/session-state.md.
-	SessionIsolation SessionIsolation `key:"session_isolation" default:"auto" reload:"yes"`
+	SessionIsolation SessionIsolation `key:"session_isolation" default:"auto" reload:"yes" compare:"behaviour"`
 	// How often Fencepost checks a database's catalog for DDL that did not pass through this process. It lengthens the interval
 	// if the checks would use more than 1% of a server core. SHOW CATALOG has the actual interval.
-	CatalogInterval time.Duration `key:"catalog_interval" default:"10s" min:"100ms" max:"1h" reload:"yes"`
+	CatalogInterval time.Duration `key:"catalog_interval" default:"10s" min:"100ms" max:"1h" reload:"yes" compare:"local"`
 	// Memory limit for the cached catalogs of all databases together. A database whose catalog does not fit still works, but its
 	// sessions are checked and reset after every transaction. 0 is no limit.
-	MaxCatalogBytes int64 `key:"max_catalog_bytes" default:"67108864" min:"0" max:"1000000000000" unit:"bytes" reload:"yes"`
+	MaxCatalogBytes int64 `key:"max_catalog_bytes" default:"67108864" min:"0" max:"1000000000000" unit:"bytes" reload:"yes" compare:"local"`
 	// How long a client keeps its server connection after a call of nextval(), in case it calls lastval() or currval() next. It
 	// applies in transaction and statement mode. An INSERT that fills a serial column calls nextval() too. Suppose that clients
 	// insert into a table, and never call lastval() or currval() afterwards. If the connections that they keep delay other
 	// clients, Fencepost stops waiting after writes to that table. "0s" disables the wait.
-	LastvalWait time.Duration `key:"lastval_wait" default:"200ms" min:"0s" max:"10s" reload:"yes"`
+	LastvalWait time.Duration `key:"lastval_wait" default:"200ms" min:"0s" max:"10s" reload:"yes" compare:"local"`
 	// Where reads run in transaction and statement mode. "primary" runs everything on the primary. "fresh" uses a standby that
 	// has every commit acknowledged before the read arrived. "lagging" uses any standby within max_lag_time and max_lag_bytes, so
 	// a read may miss recent commits. A client can override this setting with SET or the startup option -c fencepost.reads=…. A separate
 	// setting, target in [databases.NAME], chooses which servers a client uses. The setting reads applies only to clients with
 	// the default target, "read-write". For example, a client with the target "standby" uses a standby even with reads =
 	// "primary". See docs/reads.md.
-	Reads Reads `key:"reads" default:"primary" reload:"yes"`
+	Reads Reads `key:"reads" default:"primary" reload:"yes" compare:"behaviour"`
 	// With reads = "fresh", how long a read waits for a standby to catch up before it runs on the primary. A higher value moves
 	// more reads to standbys, but can delay them longer.
-	ReadsWait time.Duration `key:"reads_wait" default:"20ms" min:"1ms" max:"1m" reload:"yes"`
+	ReadsWait time.Duration `key:"reads_wait" default:"20ms" min:"1ms" max:"1m" reload:"yes" compare:"local"`
 	// Disconnect a client that has not logged in within this time. "0s" is no limit.
-	ClientLoginTimeout time.Duration `key:"client_login_timeout" default:"1m" min:"0s" max:"8760h" reload:"yes"`
+	ClientLoginTimeout time.Duration `key:"client_login_timeout" default:"1m" min:"0s" max:"8760h" reload:"yes" compare:"local"`
 	// Cancel a request that lasts longer than this, including its wait for a server connection. The client gets error 57014. It
 	// is disconnected instead if the server does not act on the cancel within 5 seconds, or if the request may have committed
 	// (08007). This timeout and the next three are accurate to 250 ms. "0s" is no limit.
-	QueryTimeout time.Duration `key:"query_timeout" default:"0s" min:"0s" max:"8760h" reload:"yes"`
+	QueryTimeout time.Duration `key:"query_timeout" default:"0s" min:"0s" max:"8760h" reload:"yes" compare:"behaviour"`
 	// Disconnect a client that is idle in a transaction for this long, and roll the transaction back. Set it so that forgotten
 	// transactions cannot fill the pool. "0s" is no limit.
-	IdleTransactionTimeout time.Duration `key:"idle_transaction_timeout" default:"0s" min:"0s" max:"8760h" reload:"yes"`
+	IdleTransactionTimeout time.Duration `key:"idle_transaction_timeout" default:"0s" min:"0s" max:"8760h" reload:"yes" compare:"behaviour"`
 	// Disconnect a client whose transaction lasts longer than this. "0s" is no limit.
-	TransactionTimeout time.Duration `key:"transaction_timeout" default:"0s" min:"0s" max:"8760h" reload:"yes"`
+	TransactionTimeout time.Duration `key:"transaction_timeout" default:"0s" min:"0s" max:"8760h" reload:"yes" compare:"behaviour"`
 	// Disconnect a client that has been idle this long. It does not apply while the client has a server connection, as in
 	// session mode. "0s" is no limit.
-	ClientIdleTimeout time.Duration `key:"client_idle_timeout" default:"0s" min:"0s" max:"8760h" reload:"yes"`
+	ClientIdleTimeout time.Duration `key:"client_idle_timeout" default:"0s" min:"0s" max:"8760h" reload:"yes" compare:"behaviour"`
 	// Cancel a client's running statement when the client disconnects, which frees the server connection sooner. Requests sent
 	// before an orderly Terminate message still finish. On a server with synchronous standbys, a request that may commit a write
 	// is not cancelled. A statement that commits in steps, such as CREATE INDEX CONCURRENTLY, finishes on any server.
-	CancelOnDisconnect bool `key:"cancel_on_disconnect" default:"true" reload:"yes"`
+	CancelOnDisconnect bool `key:"cancel_on_disconnect" default:"true" reload:"yes" compare:"local"`
 	// How long to wait for PostgreSQL to acknowledge a cancel request. After that the server connection is closed, so that a
 	// late cancel cannot hit another client's query.
-	CancelAckTimeout time.Duration `key:"cancel_ack_timeout" default:"5s" min:"1ms" max:"8760h" reload:"yes"`
+	CancelAckTimeout time.Duration `key:"cancel_ack_timeout" default:"5s" min:"1ms" max:"8760h" reload:"yes" compare:"local"`
 
 	// Startup parameters to ignore. Fencepost normally sets a client's startup parameters on each server connection that the
 	// client uses. List a parameter here if the server rejects it. If the list contains "options", Fencepost ignores everything
 	// inside the options parameter, except tracked parameters (see track_extra_parameters). To ignore a tracked parameter, list
 	// it exactly as the client spells it: libpq sends timezone, and JDBC sends TimeZone. That works only with a pgbouncer.ini or
 	// like_pgbouncer.
-	IgnoreStartupParameters []string `group:"Startup parameters" key:"ignore_startup_parameters" default:"" reload:"yes"`
+	IgnoreStartupParameters []string `group:"Startup parameters" key:"ignore_startup_parameters" default:"" reload:"yes" compare:"local"`
 	// Additional parameters whose changes are reported to clients in ParameterStatus messages, if the server reports them.
 	// client_encoding, DateStyle, TimeZone, standard_conforming_strings and application_name are always tracked.
-	TrackExtraParameters []string `key:"track_extra_parameters" default:"IntervalStyle" reload:"restart"`
+	TrackExtraParameters []string `key:"track_extra_parameters" default:"IntervalStyle" reload:"restart" compare:"local"`
 
 	// How clients authenticate. "scram-sha-256" and "md5" work as in PostgreSQL. "password" or "plain" asks for the password in
 	// clear text. "trust" admits any user, even one who is not listed in [users] or auth_file. "any" also ignores the user name,
 	// so each database must set user. "cert" requires a certificate signed by a CA in client_tls_ca_file. The certificate's
 	// common name must be the name of a listed user. "ldap" uses auth_ldap_options. "pam" uses the PAM service pgbouncer, and
 	// needs a build with PAM. "hba" chooses the method by the rules in auth_hba_file. See docs/logins.md.
-	AuthType AuthType `group:"Access, console and metrics" key:"auth_type" default:"scram-sha-256" reload:"yes"`
+	AuthType AuthType `group:"Access, console and metrics" key:"auth_type" default:"scram-sha-256" reload:"yes" compare:"behaviour"`
 	// File of additional users, in the format of PgBouncer's userlist.txt: "name" "secret" on each line. During a password
 	// change, add the old secret as a third field. Fencepost reloads this file, auth_hba_file and auth_ident_file when they
 	// change, unless they contain an error. Paths are relative to the settings file.
 	AuthFile string `key:"auth_file" default:"" reload:"yes"`
 	// Accept a third field in plain text in auth_file as the user's old password. It is off when Fencepost runs a pgbouncer.ini,
 	// because PgBouncer ignores that field, so it may be a remark. An md5 hash or a SCRAM verifier there is always accepted.
-	AuthFileOldPasswords bool `key:"auth_file_old_passwords" default:"true" reload:"yes"`
+	AuthFileOldPasswords bool `key:"auth_file_old_passwords" default:"true" reload:"yes" compare:"local"`
 	// File in the format of pg_hba.conf that says who may log in, from where and by which method. It is used with auth_type
 	// "hba".
 	AuthHBAFile string `key:"auth_hba_file" default:"" reload:"yes"`
@@ -225,7 +225,7 @@ type Fencepost struct {
 	// set this to the server's value, so that clients cannot tell which users exist. SCRAM sends the count to the client before
 	// authentication. For an unknown user, Fencepost sends the count of a real user, or this setting if it has not looked up any
 	// user yet. A count that differs from the server's would reveal that the user does not exist.
-	SCRAMIterations int `key:"scram_iterations" default:"4096" min:"1" max:"10000000" unit:"iterations" reload:"yes"`
+	SCRAMIterations int `key:"scram_iterations" default:"4096" min:"1" max:"10000000" unit:"iterations" reload:"yes" compare:"local"`
 	// Users who may use every command of the console (databases fencepost and pgbouncer).
 	AdminUsers []string `key:"admin_users" default:"" reload:"yes"`
 	// Users who may use the console's SHOW commands.
@@ -234,7 +234,7 @@ type Fencepost struct {
 	// also accepts HTTPS, with the same certificate. "" disables the server.
 	AdminHTTP string `key:"admin_http" default:"127.0.0.1:6433" reload:"restart"`
 	// Period over which SHOW STATS computes its averages.
-	StatsPeriod time.Duration `key:"stats_period" default:"1m" min:"1s" max:"8760h" reload:"yes"`
+	StatsPeriod time.Duration `key:"stats_period" default:"1m" min:"1s" max:"8760h" reload:"yes" compare:"local"`
 
 	// Password for admin_http, accepted with any user name. /healthz, /readyz and the webhook for cluster managers
 	// (docs/managers.md) do not ask for it. If neither this nor admin_http_cert is set, anyone who can reach the address can
@@ -242,37 +242,37 @@ type Fencepost struct {
 	AdminHTTPPassword Secret `group:"Monitoring" key:"admin_http_password" example:"file:/etc/fencepost/http" reload:"yes"`
 	// Require a client certificate on admin_http. It must be signed by a CA in client_tls_ca_file, and its common name must be
 	// in admin_users or stats_users. If admin_http_password is also set, either one is enough.
-	AdminHTTPCert bool `key:"admin_http_cert" default:"false" reload:"yes"`
+	AdminHTTPCert bool `key:"admin_http_cert" default:"false" reload:"yes" compare:"local"`
 	// Maximum number of pools that get their own metrics and charts, which limits the number of time series. /metrics reports
 	// the remaining pools as one sum. 0 is no limit.
-	MetricsMaxPools int `key:"metrics_max_pools" default:"200" min:"0" max:"1000000" unit:"pools" reload:"yes"`
+	MetricsMaxPools int `key:"metrics_max_pools" default:"200" min:"0" max:"1000000" unit:"pools" reload:"yes" compare:"local"`
 	// Collect statement statistics for SHOW QUERIES, the status page and the metrics. Statements that differ only in constants
 	// and comments are counted together. SHOW HOLDERS works without it.
-	TrackQueries bool `key:"track_queries" default:"true" reload:"yes"`
+	TrackQueries bool `key:"track_queries" default:"true" reload:"yes" compare:"local"`
 	// URL to send OpenTelemetry traces to (OTLP over HTTP), such as "http://localhost:4318/v1/traces". "" disables tracing.
 	TraceEndpoint string `key:"trace_endpoint" default:"" reload:"restart"`
 	// Record a trace span for a request that waits at least this long for a server connection.
-	TraceWait time.Duration `key:"trace_wait" default:"100ms" min:"1ms" max:"1h" reload:"restart"`
+	TraceWait time.Duration `key:"trace_wait" default:"100ms" min:"1ms" max:"1h" reload:"restart" compare:"local"`
 
 	// How Fencepost shuts down on SIGTERM. "drain" disconnects each client between transactions (57P01), after drain_linger.
 	// "wait_for_clients" waits until the clients disconnect. Both refuse new clients after drain_grace; drain_timeout has
 	// the exception. A second SIGTERM stops the process at once.
-	Sigterm SigtermAction `group:"Shutdown" key:"sigterm" default:"drain" reload:"yes"`
+	Sigterm SigtermAction `group:"Shutdown" key:"sigterm" default:"drain" reload:"yes" compare:"local"`
 	// How long Fencepost keeps accepting and serving clients after a shutdown request, while /readyz already returns 503. Set it
 	// to the time that your load balancer needs to notice. A second shutdown request cuts it short. A member with a
 	// drain_timeout stays ready while no other member is.
-	DrainGrace time.Duration `key:"drain_grace" default:"0s" min:"0s" max:"1h" reload:"yes"`
+	DrainGrace time.Duration `key:"drain_grace" default:"0s" min:"0s" max:"1h" reload:"yes" compare:"local"`
 	// How long Fencepost keeps serving its connected clients after drain_grace, while it refuses new ones (57P03). Meanwhile it
 	// ends a session only in answer to a pool's connection check, so that pools move to other members without a failed request.
 	// The wait ends early when all clients have left, or if there is neither a successor nor another member that is ready.
-	DrainLinger time.Duration `key:"drain_linger" default:"0s" min:"0s" max:"24h" reload:"yes"`
+	DrainLinger time.Duration `key:"drain_linger" default:"0s" min:"0s" max:"24h" reload:"yes" compare:"local"`
 	// Close the TCP port after drain_grace, instead of refusing logins with 57P03. Every driver then tries its next address, also
 	// within one DNS name, and TCP health checks fail. Cancel requests that are sent to the closed port are lost.
-	DrainClosePort bool `key:"drain_close_port" default:"false" reload:"yes"`
+	DrainClosePort bool `key:"drain_close_port" default:"false" reload:"yes" compare:"local"`
 	// How long a graceful shutdown waits for open transactions, advisory locks and held cursors, after drain_linger. If no other
 	// process is ready, Fencepost serves all clients meanwhile, new ones too, except in the last second. With "0s" it refuses
 	// new clients, waits for transactions until they end or a second signal comes, and does not wait for locks or cursors.
-	DrainTimeout time.Duration `key:"drain_timeout" default:"0s" min:"0s" max:"8760h" reload:"yes"`
+	DrainTimeout time.Duration `key:"drain_timeout" default:"0s" min:"0s" max:"8760h" reload:"yes" compare:"local"`
 
 	// Lowest level that is logged: "debug", "info", "warn" or "error". "debug" writes three lines for every transaction.
 	LogLevel LogLevel `group:"Logging" key:"log_level" default:"info" reload:"yes"`
@@ -290,22 +290,22 @@ type Fencepost struct {
 
 	// Send TCP keepalive probes on idle client and server connections, to detect dead peers. Changes to the settings in this
 	// group apply only to new connections.
-	TCPKeepalive bool `group:"TCP" key:"tcp_keepalive" default:"true" reload:"yes"`
+	TCPKeepalive bool `group:"TCP" key:"tcp_keepalive" default:"true" reload:"yes" compare:"local"`
 	// Idle time before the first keepalive probe, in whole seconds. Lower it if a firewall drops idle connections. "0s" uses the
 	// system default for clients, and 15 s for servers.
-	TCPKeepIdle time.Duration `key:"tcp_keepidle" default:"0s" min:"0s" max:"9h" reload:"yes"`
+	TCPKeepIdle time.Duration `key:"tcp_keepidle" default:"0s" min:"0s" max:"9h" reload:"yes" compare:"local"`
 	// Time between keepalive probes, in whole seconds. "0s" uses the system default for clients, and 15 s for servers.
-	TCPKeepIntvl time.Duration `key:"tcp_keepintvl" default:"0s" min:"0s" max:"9h" reload:"yes"`
+	TCPKeepIntvl time.Duration `key:"tcp_keepintvl" default:"0s" min:"0s" max:"9h" reload:"yes" compare:"local"`
 	// Number of unanswered keepalive probes after which a connection is closed. 0 uses the system default for clients, and 9 for servers.
-	TCPKeepCnt int `key:"tcp_keepcnt" default:"0" min:"0" max:"127" unit:"probes" reload:"yes"`
+	TCPKeepCnt int `key:"tcp_keepcnt" default:"0" min:"0" max:"127" unit:"probes" reload:"yes" compare:"local"`
 	// How long sent data may remain unacknowledged before the connection is closed, in whole milliseconds (Linux). Set it to
 	// detect a broken network sooner. "0s" uses the system default.
-	TCPUserTimeout time.Duration `key:"tcp_user_timeout" default:"0s" min:"0s" max:"24h" reload:"yes"`
+	TCPUserTimeout time.Duration `key:"tcp_user_timeout" default:"0s" min:"0s" max:"24h" reload:"yes" compare:"local"`
 
 	// Whether clients use TLS: "disable" (never), "allow" or "prefer" (if the client asks), or "require" (always). "verify-ca"
 	// and "verify-full" also require a client certificate signed by a CA in client_tls_ca_file. The Unix socket never uses TLS.
 	// See docs/tls.md.
-	ClientTLSMode SSLMode `group:"TLS with clients" key:"client_tls_sslmode" default:"disable" reload:"yes"`
+	ClientTLSMode SSLMode `group:"TLS with clients" key:"client_tls_sslmode" default:"disable" reload:"yes" compare:"behaviour"`
 	// PEM file with the private key for client_tls_cert_file. Fencepost reloads all TLS files when they change. Paths are
 	// relative to the settings file.
 	ClientTLSKeyFile string `key:"client_tls_key_file" default:"" reload:"yes"`
@@ -321,7 +321,7 @@ type Fencepost struct {
 	// refused when its CA's list is missing or has expired.
 	ClientTLSCRLFile string `key:"client_tls_crl_file" default:"" reload:"yes"`
 	// TLS versions that clients may use: "secure" (the same as "tlsv1.2,tlsv1.3"), "all", or a list separated by commas.
-	ClientTLSProtocols string `key:"client_tls_protocols" default:"secure" reload:"yes"`
+	ClientTLSProtocols string `key:"client_tls_protocols" default:"secure" reload:"yes" compare:"local"`
 	// Ciphers for TLS 1.2 and older, as OpenSSL names separated by colons. "default" uses the defaults of Go's TLS library. The
 	// ciphers of TLS 1.3 cannot be configured.
 	ClientTLSCiphers string `key:"client_tls_ciphers" default:"default" reload:"yes"`
@@ -332,7 +332,7 @@ type Fencepost struct {
 	// server supports it) or "require" (always). "verify-ca" also checks the certificate against server_tls_ca_file, and
 	// "verify-full" checks the host name too. It also applies to monitors and cancel requests. A change replaces the existing
 	// connections.
-	ServerTLSMode SSLMode `group:"TLS with servers" key:"server_tls_sslmode" default:"prefer" reload:"yes"`
+	ServerTLSMode SSLMode `group:"TLS with servers" key:"server_tls_sslmode" default:"prefer" reload:"yes" compare:"behaviour"`
 	// PEM file with the CAs that sign the servers' certificates.
 	ServerTLSCAFile string `key:"server_tls_ca_file" default:"" reload:"yes"`
 	// Like client_tls_crl_file, for the servers' certificates. It is used with "verify-ca" and "verify-full".
@@ -343,35 +343,35 @@ type Fencepost struct {
 	ServerTLSCertFile string `key:"server_tls_cert_file" default:"" reload:"yes"`
 	// Whether SCRAM logins to servers use TLS channel binding: "prefer" (if the server supports it), "require" (refuse any other
 	// login) or "disable". Disable it if a proxy in front of the server terminates TLS.
-	ServerChannelBinding ChannelBinding `key:"server_channel_binding" default:"prefer" reload:"yes"`
+	ServerChannelBinding ChannelBinding `key:"server_channel_binding" default:"prefer" reload:"yes" compare:"local"`
 	// Like client_tls_protocols, for connections to servers.
-	ServerTLSProtocols string `key:"server_tls_protocols" default:"secure" reload:"yes"`
+	ServerTLSProtocols string `key:"server_tls_protocols" default:"secure" reload:"yes" compare:"local"`
 	// Like client_tls_ciphers, for connections to servers.
 	ServerTLSCiphers string `key:"server_tls_ciphers" default:"default" reload:"yes"`
 
 	// Number of extra server connections for quick transactions, while slow ones fill a pool. Above 0, quick transactions may also
 	// overtake in its queue (docs/holders.md). With 0, clients are served in order of arrival. Session mode ignores it.
 	// Limits such as max_server_connections keep this many places for quick transactions, up to a fifth.
-	QuickPoolSize int `group:"Reserves and further limits" key:"quick_pool_size" default:"0" min:"0" max:"1000" unit:"connections" reload:"yes"`
+	QuickPoolSize int `group:"Reserves and further limits" key:"quick_pool_size" default:"0" min:"0" max:"1000" unit:"connections" reload:"yes" compare:"local"`
 	// Number of extra server connections that a full pool may open once a client has waited for reserve_pool_timeout. Use it to
 	// absorb bursts.
-	ReservePoolSize int `key:"reserve_pool_size" default:"0" min:"0" max:"100000" unit:"connections" reload:"yes"`
+	ReservePoolSize int `key:"reserve_pool_size" default:"0" min:"0" max:"100000" unit:"connections" reload:"yes" compare:"local"`
 	// How long a client must wait before its pool uses the reserve. "0s" disables the reserve.
-	ReservePoolTimeout time.Duration `key:"reserve_pool_timeout" default:"5s" min:"0s" max:"8760h" reload:"yes"`
+	ReservePoolTimeout time.Duration `key:"reserve_pool_timeout" default:"5s" min:"0s" max:"8760h" reload:"yes" compare:"local"`
 	// Maximum number of connections of one server user to one server, across all databases. Use it to stay below a role's
 	// CONNECTION LIMIT. 0 is no limit.
-	MaxUserConnections int `key:"max_user_connections" default:"0" min:"0" max:"100000" unit:"connections" reload:"yes"`
+	MaxUserConnections int `key:"max_user_connections" default:"0" min:"0" max:"100000" unit:"connections" reload:"yes" compare:"local"`
 	// Maximum number of connections from all pools to one server. Use it to stay below max_connections, with room for the
 	// connections outside the pools (docs/sizing.md). 0 is no limit.
-	MaxServerConnections int `key:"max_server_connections" default:"0" min:"0" max:"100000" unit:"connections" reload:"yes"`
+	MaxServerConnections int `key:"max_server_connections" default:"0" min:"0" max:"100000" unit:"connections" reload:"yes" compare:"local"`
 	// Maximum size of a protocol message from a client. A client that sends a larger one is disconnected. 0 is no limit.
-	MaxPacketSize int `key:"max_packet_size" default:"2147483647" min:"0" max:"2147483647" unit:"bytes" reload:"yes"`
+	MaxPacketSize int `key:"max_packet_size" default:"2147483647" min:"0" max:"2147483647" unit:"bytes" reload:"yes" compare:"local"`
 	// Remove a pool of [databases."*"], and its statistics, when it has had no client for this long and has no server
 	// connection. "0s" keeps such pools.
-	AutodbIdleTimeout time.Duration `key:"autodb_idle_timeout" default:"1h" min:"0s" max:"8760h" reload:"yes"`
+	AutodbIdleTimeout time.Duration `key:"autodb_idle_timeout" default:"1h" min:"0s" max:"8760h" reload:"yes" compare:"local"`
 	// Like autodb_idle_timeout, for every pool without a min_pool_size. Set it if there are many short-lived users. "0s" keeps
 	// the pools.
-	PoolIdleTimeout time.Duration `key:"pool_idle_timeout" default:"0s" min:"0s" max:"8760h" reload:"yes"`
+	PoolIdleTimeout time.Duration `key:"pool_idle_timeout" default:"0s" min:"0s" max:"8760h" reload:"yes" compare:"local"`
 
 	// Query that tests a server connection before reuse, if it has been idle for server_check_delay. "<empty>" sends an empty
 	// query. With "", server_check_idle decides whether there is a test.
@@ -379,34 +379,34 @@ type Fencepost struct {
 	// Test an idle server connection with an empty query if server_check_query is "". A connection that a NAT or a firewall has
 	// forgotten is then replaced before a client's request is sent on it. In a file that sets server_check_query = "" and omits
 	// this setting, it is false.
-	ServerCheckIdle bool `key:"server_check_idle" default:"true" reload:"yes"`
+	ServerCheckIdle bool `key:"server_check_idle" default:"true" reload:"yes" compare:"local"`
 	// How long a server connection may be idle before it is tested. The test costs one round trip. Keep the delay below the idle
 	// timeout of any NAT or firewall on the way to the server. "0s" tests a connection before every use.
-	ServerCheckDelay time.Duration `key:"server_check_delay" default:"30s" min:"0s" max:"8760h" reload:"yes"`
+	ServerCheckDelay time.Duration `key:"server_check_delay" default:"30s" min:"0s" max:"8760h" reload:"yes" compare:"local"`
 	// Also run server_reset_query after each transaction in transaction and statement mode. Clients still keep their settings,
 	// because Fencepost restores them.
-	ServerResetQueryAlways bool `key:"server_reset_query_always" default:"false" reload:"yes"`
+	ServerResetQueryAlways bool `key:"server_reset_query_always" default:"false" reload:"yes" compare:"local"`
 	// In session mode, disconnect a client between transactions once RECONNECT, a reload or a DNS change has made its server
 	// connection obsolete. With false, the client keeps that connection until it disconnects.
-	ServerFastClose bool `key:"server_fast_close" default:"false" reload:"yes"`
+	ServerFastClose bool `key:"server_fast_close" default:"false" reload:"yes" compare:"local"`
 	// How often Fencepost checks DNS for changed server addresses. It replaces open connections to an address that is gone from
 	// DNS. Each new connection resolves the host name itself, and uses the last answer if DNS is slow or fails. If DNS says that
 	// the name does not exist, that answer is used only until it is this old. The setting applies only to hosts that Fencepost
 	// does not monitor (those with role = "any" in hosts). A value below "1s" means a check once a second.
-	DNSMaxTTL time.Duration `key:"dns_max_ttl" default:"15s" min:"0s" max:"8760h" reload:"yes"`
+	DNSMaxTTL time.Duration `key:"dns_max_ttl" default:"15s" min:"0s" max:"8760h" reload:"yes" compare:"local"`
 
 	// Imitate PgBouncer's error codes, messages and console output, for clients and scripts that depend on them. It is on when
 	// Fencepost runs a pgbouncer.ini. See docs/compatibility.md.
-	LikePgBouncer bool `group:"PgBouncer compatibility" key:"like_pgbouncer" default:"false" reload:"yes"`
+	LikePgBouncer bool `group:"PgBouncer compatibility" key:"like_pgbouncer" default:"false" reload:"yes" compare:"local"`
 	// With trust authentication, admit only users that are listed or that auth_query finds. It is on when Fencepost runs a
 	// pgbouncer.ini.
-	TrustListedOnly bool `key:"trust_listed_only" default:"false" reload:"yes"`
+	TrustListedOnly bool `key:"trust_listed_only" default:"false" reload:"yes" compare:"local"`
 	// Append the client's address and port to its application_name at login, so that pg_stat_activity shows where a query came
 	// from.
-	ApplicationNameAddHost bool `key:"application_name_add_host" default:"false" reload:"yes"`
+	ApplicationNameAddHost bool `key:"application_name_add_host" default:"false" reload:"yes" compare:"local"`
 	// Disconnect a client that uses the simple query protocol. That protocol allows several statements in one query, which some
 	// SQL injection attacks rely on.
-	DisablePQExec bool `key:"disable_pqexec" default:"false" reload:"yes"`
+	DisablePQExec bool `key:"disable_pqexec" default:"false" reload:"yes" compare:"local"`
 	// Text of a NOTICE that each client receives after logging in. "" sends none.
 	LoginNotifyMessage string `key:"login_notify_message" default:"" reload:"yes"`
 	// Wait for a log line to be written before continuing. Set it if a script, such as a test, searches the log for an error
@@ -424,7 +424,7 @@ type Fencepost struct {
 	// Group of the Unix socket, a name or a number. "" is the group of the process.
 	UnixSocketGroup string `key:"unix_socket_group" default:"" reload:"restart"`
 	// Accept a TCP connection only once the client has sent data (Linux).
-	TCPDeferAccept bool `key:"tcp_defer_accept" default:"false" reload:"restart"`
+	TCPDeferAccept bool `key:"tcp_defer_accept" default:"false" reload:"restart" compare:"local"`
 	// Size of the kernel's send and receive buffers for each TCP connection (Linux). 0 lets the kernel choose.
-	TCPSocketBuffer int `key:"tcp_socket_buffer" default:"0" min:"0" max:"1073741824" unit:"bytes" reload:"restart"`
+	TCPSocketBuffer int `key:"tcp_socket_buffer" default:"0" min:"0" max:"1073741824" unit:"bytes" reload:"restart" compare:"local"`
 }

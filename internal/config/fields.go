@@ -13,6 +13,7 @@ type setting struct {
 	hasDefault, reloadable                   bool
 	goName                                   string
 	index                                    int
+	compare                                  Comparison
 }
 
 // settingsOf lists the settings of a section's struct in the order of its fields.
@@ -28,7 +29,7 @@ func settingsOf(section reflect.Type) []setting {
 		list = append(list, setting{
 			key: key, unit: f.Tag.Get("unit"), def: def, min: f.Tag.Get("min"), max: f.Tag.Get("max"),
 			example: f.Tag.Get("example"), group: f.Tag.Get("group"), hasDefault: hasDefault, reloadable: f.Tag.Get("reload") == "yes",
-			goName: f.Name, index: i,
+			goName: f.Name, index: i, compare: Comparison(f.Tag.Get("compare")),
 		})
 	}
 	return list

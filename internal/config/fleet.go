@@ -46,21 +46,21 @@ type Fleet struct {
 	// Number of members that a starting process expects, until it has seen that many or has learnt from the others who is in the
 	// fleet. The fleet may then grow and shrink. If it is above 1, a starting member waits for the others (fleet_join_wait). It
 	// also divides fleet_max_db_connections.
-	Size int `key:"fleet_size" default:"1" min:"1" max:"1000" unit:"members" reload:"yes"`
+	Size int `key:"fleet_size" default:"1" min:"1" max:"1000" unit:"members" reload:"yes" compare:"behaviour"`
 	// What a member does when it is isolated. A member is isolated if it is in contact with no other member, or with fewer than
 	// half of the members that have not left.
 	// If it cannot reach one of a shard's standbys either, it cannot tell whether that standby was promoted.
 	// With "serve", the member continues as usual. With "fence", it starts no new writes on that shard. The drawback of "fence"
 	// is that writes to a healthy primary can stop. For example, if two of three members and a standby fail together, the
 	// remaining member stops writing. With a fleet_size of 1, "fence" has no effect until the member has met another.
-	Isolated Isolation `key:"isolated" default:"serve" reload:"yes"`
+	Isolated Isolation `key:"isolated" default:"serve" reload:"yes" compare:"data"`
 	// Maximum number of connections from the whole fleet to one database on one host. Each member may open
 	// fleet_max_db_connections / fleet_size of them, but at least one. A lower max_db_connections still applies. 0 is no limit.
-	MaxDBConnections int `key:"fleet_max_db_connections" default:"0" min:"0" max:"1000000" unit:"connections" reload:"yes"`
+	MaxDBConnections int `key:"fleet_max_db_connections" default:"0" min:"0" max:"1000000" unit:"connections" reload:"yes" compare:"behaviour"`
 	// Maximum number of connections from the whole fleet to each server, for pools and LISTEN, however many members there are.
 	// The members divide it by their load, and an idle one keeps a quarter of an equal share. Each gets at least one.
 	// A lower max_server_connections still applies. 0 is no limit.
-	MaxServerConnections int `key:"fleet_max_server_connections" default:"0" min:"0" max:"1000000" unit:"connections" reload:"yes"`
+	MaxServerConnections int `key:"fleet_max_server_connections" default:"0" min:"0" max:"1000000" unit:"connections" reload:"yes" compare:"behaviour"`
 }
 
 // Peer is a section [peers.NUMBER]: another Fencepost, or PgBouncer, that cancels are passed on to. A fleet needs none.

@@ -12,15 +12,15 @@ type Database struct {
 	// Name of the section as clients ask for it. In what Config.Database returns for a "*" section: the name asked for.
 	Name string
 	// Name of the [shards.NAME] section whose servers have this database. Set either shard or hosts.
-	Shard string `key:"shard" example:"main" reload:"yes"`
+	Shard string `key:"shard" example:"main" reload:"yes" compare:"data"`
 	// The database's servers, as a shorthand for a [shards.NAME] section that sets only hosts. Databases with the same list
 	// share one shard.
 	Hosts []Host `key:"hosts" example:"10.0.0.1:5432,10.0.0.2:5432" reload:"yes"`
 	// Name of the database on the server. If unset, it is the name that the client connects to.
-	DBName string `key:"dbname" example:"app" reload:"yes"`
+	DBName string `key:"dbname" example:"app" reload:"yes" compare:"data"`
 	// Log in to the server as this user for all clients, so that they share one pool. If you also set password in this section,
 	// Fencepost does not need a client's own password to log in to the server. If unset, each client's own user name is used.
-	User string `key:"user" example:"app_owner" reload:"yes"`
+	User string `key:"user" example:"app_owner" reload:"yes" compare:"behaviour"`
 	// Password of the database's user. If unset, it is read from [users].
 	Password Secret `key:"password" example:"file:/etc/fencepost/app_owner" reload:"yes"`
 	// Overrides auth_user for this database.
@@ -32,14 +32,14 @@ type Database struct {
 	// Which servers the database's clients use: "read-write" (the primary), "standby", "prefer-standby" (the primary if no
 	// standby is usable) or "any". A client can override it with the startup option -c fencepost.target=…. If unset, it is
 	// "read-write", or "standby" if all hosts have the role "replica". It cannot be set for hosts with the role "any".
-	Target Target `key:"target" example:"read-write" reload:"yes"`
+	Target Target `key:"target" example:"read-write" reload:"yes" compare:"behaviour"`
 	// When Fencepost checks that a server connection is writable before it gives the connection to a client. "always" checks
 	// every time, which costs a round trip. "auto" checks a new connection, and again after any sign that the primary may have
 	// changed. With "off", clients may write to a server that is no longer the primary. If unset, it is "always" in session mode
 	// and "auto" otherwise. It does not apply to hosts with the role "any".
-	Fence Fence `key:"fence" example:"always" reload:"yes"`
+	Fence Fence `key:"fence" example:"always" reload:"yes" compare:"behaviour"`
 	// Overrides pool_mode for this database.
-	PoolMode PoolMode `key:"pool_mode" example:"session" reload:"yes"`
+	PoolMode PoolMode `key:"pool_mode" example:"session" reload:"yes" compare:"behaviour"`
 	// What happens when a client in transaction or statement mode creates state that cannot move to another server connection.
 	// Examples are a temporary table, a session advisory lock, a cursor WITH HOLD and SQL's PREPARE. With "allow", the client
 	// keeps its connection while that state exists. With "refuse", the statement fails with 0A000, so that such clients cannot
@@ -48,17 +48,17 @@ type Database struct {
 	// Overrides session_isolation for this database.
 	SessionIsolation SessionIsolation `key:"session_isolation" example:"always" reload:"yes"`
 	// Overrides reads for this database.
-	Reads Reads `key:"reads" example:"fresh" reload:"yes"`
+	Reads Reads `key:"reads" example:"fresh" reload:"yes" compare:"behaviour"`
 	// Overrides reads_wait for this database.
 	ReadsWait Optional[time.Duration] `key:"reads_wait" example:"50ms" min:"1ms" max:"1m" reload:"yes"`
 	// Overrides default_pool_size for this database.
-	PoolSize Optional[int] `key:"pool_size" example:"50" min:"1" max:"100000" unit:"connections" reload:"yes"`
+	PoolSize Optional[int] `key:"pool_size" example:"50" min:"1" max:"100000" unit:"connections" reload:"yes" compare:"local"`
 	// Overrides min_pool_size for this database.
 	MinPoolSize Optional[int] `key:"min_pool_size" example:"5" min:"0" max:"100000" unit:"connections" reload:"yes"`
 	// Overrides max_db_connections for this database. 0 is no limit.
-	MaxDBConnections Optional[int] `key:"max_db_connections" example:"80" min:"0" max:"100000" unit:"connections" reload:"yes"`
+	MaxDBConnections Optional[int] `key:"max_db_connections" example:"80" min:"0" max:"100000" unit:"connections" reload:"yes" compare:"local"`
 	// Overrides max_db_client_connections for this database. 0 is no limit.
-	MaxDBClientConnections Optional[int] `key:"max_db_client_connections" example:"400" min:"0" max:"1000000" unit:"connections" reload:"yes"`
+	MaxDBClientConnections Optional[int] `key:"max_db_client_connections" example:"400" min:"0" max:"1000000" unit:"connections" reload:"yes" compare:"local"`
 	// Overrides query_wait_timeout for this database.
 	QueryWaitTimeout Optional[time.Duration] `key:"query_wait_timeout" example:"30s" min:"0s" max:"8760h" reload:"yes"`
 	// Overrides failover_enabled for this database.
@@ -89,7 +89,7 @@ type Database struct {
 	// DateStyle for clients that set none.
 	DateStyle string `key:"datestyle" example:"ISO" reload:"yes"`
 	// TimeZone for clients that set none.
-	TimeZone string `key:"timezone" example:"UTC" reload:"yes"`
+	TimeZone string `key:"timezone" example:"UTC" reload:"yes" compare:"behaviour"`
 	// application_name for clients that set none.
 	ApplicationName string `key:"application_name" example:"app" reload:"yes"`
 }

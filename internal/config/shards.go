@@ -19,7 +19,7 @@ type Shard struct {
 	// default. Write { addr = "…", role = "…" } to choose "primary", "replica" or "any" instead. For example, a "replica" gets
 	// no writes even after a promotion, and an "any" host is used without checks, as in PgBouncer. docs/settings.md explains the
 	// roles. If hosts is unset, Fencepost gets the list from the cluster managers (see the setting sources).
-	Hosts []Host `group:"Hosts and monitors" key:"hosts" example:"127.0.0.1:5432" reload:"yes"`
+	Hosts []Host `group:"Hosts and monitors" key:"hosts" example:"127.0.0.1:5432" reload:"yes" compare:"data"`
 	// User for the monitors, the connections that check whether each host is a primary or a standby. It needs no privileges, and
 	// must not have its own default_transaction_read_only. If unset, Fencepost picks a user whose plaintext password it knows,
 	// as docs/settings.md describes.
@@ -39,18 +39,18 @@ type Shard struct {
 
 	// How long a successful check of the primary remains valid. Without a newer one, Fencepost checks each server connection
 	// before a client writes to it. It must be at least twice role_check_interval.
-	EvidenceTTL time.Duration `group:"Choosing the primary" key:"evidence_ttl" default:"3s" min:"20ms" max:"1h" reload:"yes"`
+	EvidenceTTL time.Duration `group:"Choosing the primary" key:"evidence_ttl" default:"3s" min:"20ms" max:"1h" reload:"yes" compare:"behaviour"`
 	// The cluster's system identifier, from pg_control_system(), with or without quotes. Set it so that a server of another
 	// cluster is never used, even at the first start. If unset, Fencepost learns it from the hosts.
-	SystemIdentifier uint64 `key:"system_identifier" example:"7300000000000000001" reload:"yes"`
+	SystemIdentifier uint64 `key:"system_identifier" example:"7300000000000000001" reload:"yes" compare:"data"`
 	// What happens when two servers are writable on the same timeline. "sitting" keeps the current primary. "refuse" stops
 	// writes until only one server is writable.
-	OnTwoWriters TwoWriters `key:"on_two_writers" default:"sitting" reload:"yes"`
+	OnTwoWriters TwoWriters `key:"on_two_writers" default:"sitting" reload:"yes" compare:"data"`
 	// What happens when a standby is promoted while the old primary is still writable. With "follow", writes move to the
 	// promoted server at once, and are lost if the promotion was a mistake. With "hold", writes wait until the old primary
 	// stops, a cluster manager names the promoted server, or an operator decides on the console: ACCEPT chooses the promoted
 	// server, and FORGET keeps the old primary. "hold" is recommended. See docs/two-primaries.md.
-	OnPromotion Promotion `key:"on_promotion" default:"follow" reload:"yes"`
+	OnPromotion Promotion `key:"on_promotion" default:"follow" reload:"yes" compare:"data"`
 
 	// How long Fencepost waits for a server that has stopped responding. If the primary is silent for this long, the shard's
 	// state becomes "unhealthy": connections stay open, but each is checked before a write. In the rare case that a second
@@ -68,7 +68,7 @@ type Shard struct {
 	FailoverMinTime time.Duration `key:"failover_min_time" default:"30s" min:"0s" max:"8760h" reload:"yes"`
 	// What happens to requests for the primary while there is none. With "hold", they wait for up to query_wait_timeout. With
 	// "refuse", they fail at once with 57P03.
-	FailoverPolicy FailoverPolicy `key:"failover_policy" default:"hold" reload:"yes"`
+	FailoverPolicy FailoverPolicy `key:"failover_policy" default:"hold" reload:"yes" compare:"behaviour"`
 	// Number of connections to open to a standby in advance, so that clients need not wait for server logins after a promotion.
 	// The number is per pool and event loop. In transaction and statement mode, Fencepost opens them only while the shard's state
 	// is "unhealthy" or "failover", and chooses the standby with the most WAL. In session mode, every client needs its own server
@@ -85,7 +85,7 @@ type Shard struct {
 	Sources []Source `group:"Cluster managers" key:"sources" example:"patroni+etcd3://10.0.0.1:2379/service/main" reload:"yes"`
 	// What happens when a cluster manager reports another primary. With "obey", Fencepost stops writing to the old primary at
 	// once, and writes to the new one after checking it. With "hint", the report only makes Fencepost check the servers again.
-	SourcePolicy SourcePolicy `key:"source_policy" default:"obey" reload:"yes"`
+	SourcePolicy SourcePolicy `key:"source_policy" default:"obey" reload:"yes" compare:"data"`
 	// How long the last report of an unreachable cluster manager remains valid. It also limits the outage that a wrong report
 	// can cause. If a server is writable, but the manager's reports have kept Fencepost from writing to it for this long,
 	// Fencepost overrules the manager and uses that server.
@@ -96,13 +96,13 @@ type Shard struct {
 	StandbyBalance Balance `group:"Standbys" key:"standby_balance" default:"least_waiting" reload:"yes"`
 	// Send no reads to a standby whose replay lags behind the primary by more than this time. Set it to limit how stale a result
 	// can be. "0s" is no limit.
-	MaxLagTime time.Duration `key:"max_lag_time" default:"0s" min:"0s" max:"8760h" reload:"yes"`
+	MaxLagTime time.Duration `key:"max_lag_time" default:"0s" min:"0s" max:"8760h" reload:"yes" compare:"behaviour"`
 	// Send no reads to a standby whose replay lags behind the primary by more than this amount of WAL. 0 is no limit.
-	MaxLagBytes int64 `key:"max_lag_bytes" default:"0" min:"0" max:"1000000000000000" unit:"bytes" reload:"yes"`
+	MaxLagBytes int64 `key:"max_lag_bytes" default:"0" min:"0" max:"1000000000000000" unit:"bytes" reload:"yes" compare:"behaviour"`
 
 	// Overrides server_tls_sslmode for this shard's hosts. To set this key or the next four for a single host, write it next to
 	// that host's addr.
-	ServerTLSMode SSLMode `group:"TLS" key:"server_tls_sslmode" example:"require" reload:"yes"`
+	ServerTLSMode SSLMode `group:"TLS" key:"server_tls_sslmode" example:"require" reload:"yes" compare:"behaviour"`
 	// Overrides server_tls_ca_file for this shard's hosts.
 	ServerTLSCAFile string `key:"server_tls_ca_file" default:"" reload:"yes"`
 	// Overrides server_tls_crl_file for this shard's hosts.
