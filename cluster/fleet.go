@@ -35,27 +35,28 @@ func Props(c Config) *actor.Props {
 
 // durable is what a restarted actor finds again. The actor alone uses it, but for what says otherwise.
 type durable struct {
-	store       *store
-	journal     *journal
-	roster      *roster
-	arriving    map[evidence.Boot]time.Time // until when; see arrivalTime
-	keys        *memberlist.Keyring
-	subscribers map[string][]*subscriber // by shard
-	names       map[evidence.Shard]string
-	attached    Attach
-	meta        meta
-	settings    map[string]string
-	alike       map[string]string
-	differences []drift.Difference
-	ready       bool
-	joined      bool
-	counts      counts
-	waitUntil   time.Time
-	awaitsPause bool             // it started during a switchover, and is not ready before waitUntil
-	expected    []netip.AddrPort // members of before a restart of the process
-	expectedAt  time.Time        // when the last of them was added
-	configured  *Configure
-	requestID   uint64
+	store         *store
+	journal       *journal
+	roster        *roster
+	arriving      map[evidence.Boot]time.Time // until when; see arrivalTime
+	keys          *memberlist.Keyring
+	subscribers   map[string][]*subscriber // by shard
+	names         map[evidence.Shard]string
+	attached      Attach
+	meta          meta
+	settings      map[string]string
+	alike         map[string]string
+	settingsPages map[string][][]string // See paginate.
+	differences   []drift.Difference
+	ready         bool
+	joined        bool
+	counts        counts
+	waitUntil     time.Time
+	awaitsPause   bool             // it started during a switchover, and is not ready before waitUntil
+	expected      []netip.AddrPort // members of before a restart of the process
+	expectedAt    time.Time        // when the last of them was added
+	configured    *Configure
+	requestID     uint64
 
 	search   roll.Search
 	lookedAt time.Time // when the shards were last asked for the marks

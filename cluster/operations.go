@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
@@ -23,9 +24,11 @@ type request struct {
 	answers  []*Answer
 	deadline time.Time
 	reply    chan<- OperationResult
-	cancels  *member // it is a cancel for this member
-	done     func()  // of a cancel
-	settings *member // it asked for the settings of this member only
+	cancels  *member    // it is a cancel for this member
+	done     func()     // of a cancel
+	settings *member    // it asked for the settings of this member only
+	asked    digests    // of those settings
+	rows     [][]string // of the pages that have arrived
 }
 
 // servedRequest is an operation that this member is asked for.
@@ -86,7 +89,8 @@ func (f *fleet) requestArrived(ctx actor.Context, now time.Time, from *member, l
 		f.serve(ctx, now, from, l)
 		return
 	}
-	f.respond(&servedRequest{from: from, request: l.request}, &OperationDone{Rows: f.settingsRows()})
+	page := cmp.Or(strings.Join(l.args, ""), "0")
+	f.respond(&servedRequest{from: from, request: l.request}, &OperationDone{Rows: f.settingsPages[page]})
 }
 
 func (f *fleet) operationDone(now time.Time, msg *OperationDone) {
@@ -123,8 +127,7 @@ func (f *fleet) respond(e *servedRequest, msg *OperationDone) {
 
 func (f *fleet) answerArrived(from *member, l *message) {
 	if r := f.requests[l.request]; r != nil && r.settings == from {
-		delete(f.requests, l.request)
-		f.settingsArrived(from, l.rows)
+		f.pageArrived(l.request, l.rows)
 		return
 	}
 	f.recordAnswer(l.request, from.Boot, l.err, l.rows)

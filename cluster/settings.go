@@ -5,6 +5,7 @@ import (
 	"hash/fnv"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -15,7 +16,8 @@ import (
 // This file compares the members' settings, which are those in SetSettings.Alike. SetSettings.Settings is an older and smaller set, with a
 // digest of its own in the metadata. Versions 0.4 and 0.5 expect it, and it is all that version 0.4 tells.
 
-// settingsVerb asks a member for its settings. No operation of others has a name like that.
+// settingsVerb asks a member for its settings. No operation of others has a name like that. Its argument is the number of a page,
+// from 0. Versions 0.4 and 0.5 neither send nor read one, so they have only the first page.
 const settingsVerb = "\x00settings"
 
 // digests are those of a member's two sets.
@@ -29,37 +31,49 @@ func digestOf(settings map[string]string) uint64 {
 	return max(h.Sum64(), 1)
 }
 
-// settingsRows answers settingsVerb. A row of the second set has an empty third column, for which version 0.4 skips it. What does not
-// fit into a message is left out, beginning with the local settings and the databases, and is then not compared.
+// settingsRows returns the rows that answer settingsVerb. A row of the second set has an empty third column, for which version 0.4
+// skips it. The databases and the local settings come last, so that the first page has the others.
 func (f *fleet) settingsRows() (rows [][]string) {
-	const rowOverhead = 16
-	room := maxMessage - 1024
 	for _, k := range slices.Sorted(maps.Keys(f.settings)) {
 		rows = append(rows, []string{k, f.settings[k]})
-		room -= len(k) + len(f.settings[k]) + rowOverhead
 	}
-	var local, common []string
-	for _, k := range slices.Sorted(maps.Keys(f.alike)) {
+	var local [][]string
+	for _, k := range slices.Backward(slices.Sorted(maps.Keys(f.alike))) {
 		if drift.IsLocal(k) {
-			local = append(local, k)
+			local = append(local, []string{k, f.alike[k], ""})
 		} else {
-			common = append(common, k)
+			rows = append(rows, []string{k, f.alike[k], ""})
 		}
 	}
-	slices.Reverse(common)
-	for _, k := range slices.Concat(common, local) {
-		room -= len(k) + len(f.alike[k]) + rowOverhead
-		if room < 0 {
-			break
+	return append(rows, local...)
+}
+
+// paginate divides rows into answers that fit into a message, by their numbers. Each but the last ends with a row that has only the
+// number of the next. A row that fits into no message, such as a list of 20,000 users, is left out and so is not compared.
+func paginate(rows [][]string) map[string][][]string {
+	const rowOverhead, pageBytes = 16, maxMessage - 1024
+	pages := map[string][][]string{}
+	page, room := "0", pageBytes
+	for _, row := range rows {
+		size := len(row[0]) + len(row[1]) + rowOverhead
+		if size > pageBytes {
+			continue
 		}
-		rows = append(rows, []string{k, f.alike[k], ""})
+		if size > room || len(pages[page]) == maxTexts-1 {
+			next := strconv.Itoa(len(pages))
+			pages[page] = append(pages[page], []string{next})
+			page, room = next, pageBytes
+		}
+		pages[page] = append(pages[page], row)
+		room -= size
 	}
-	return rows
+	return pages
 }
 
 func (f *fleet) setSettings(msg *SetSettings) {
 	f.settings = maps.Clone(msg.Settings)
 	f.alike = maps.Clone(msg.Alike)
+	f.settingsPages = paginate(f.settingsRows())
 	f.meta.Settings = digestOf(f.settings)
 	f.meta.Alike = digestOf(f.alike)
 	f.announce()
@@ -90,8 +104,23 @@ func (f *fleet) compareSettings(m *member) {
 	case m.asked != theirs && m.state == Alive && f.link != nil:
 		m.asked = theirs
 		f.requestID++
-		f.requests[f.requestID] = &request{deadline: time.Now().Add(defaultTimeout), settings: m}
+		f.requests[f.requestID] = &request{deadline: time.Now().Add(defaultTimeout), settings: m, asked: theirs}
 		f.post(m, &message{kind: requestMessage, request: f.requestID, left: defaultTimeout, verb: settingsVerb})
+	}
+}
+
+// pageArrived asks for the next page, if there is one. All pages share the deadline of the request.
+func (f *fleet) pageArrived(id uint64, page [][]string) {
+	r := f.requests[id]
+	r.rows = append(r.rows, page...)
+	switch {
+	case r.asked != r.settings.asked: // A reload has outdated the request.
+		delete(f.requests, id)
+	case len(page) > 0 && len(page[len(page)-1]) == 1:
+		f.post(r.settings, &message{kind: requestMessage, request: id, left: defaultTimeout, verb: settingsVerb, args: page[len(page)-1]})
+	default:
+		delete(f.requests, id)
+		f.settingsArrived(r.settings, r.rows)
 	}
 }
 

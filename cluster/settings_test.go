@@ -3,6 +3,7 @@ package cluster
 import (
 	"fmt"
 	"maps"
+	"strings"
 	"testing"
 	"time"
 
@@ -63,4 +64,23 @@ func TestSettingsOfVersion04(t *testing.T) {
 			t.Errorf("%s = %s: %s", c.key, c.value, got)
 		}
 	}
+}
+
+func TestSettingsOfManyPages(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		proxies := memFleet(t, newMemnet(23), 2, nil)
+		defer closeAll(proxies)
+		for i, p := range proxies {
+			alike := map[string]string{"users": strings.Repeat("x", maxMessage)}
+			for n := range 3 * maxTexts {
+				alike[fmt.Sprintf("databases.d%d.dbname", n)] = strings.Repeat("x", n%2*n/100)
+			}
+			alike["databases.d0.dbname"] = fmt.Sprint(i)
+			p.send(&SetSettings{Alike: alike})
+		}
+		time.Sleep(drift.Grace)
+		if got := fmt.Sprint(proxies[0].row("m1").Differs); got != `[databases.d0.dbname: "0" here, "1" there]` {
+			t.Error(got)
+		}
+	})
 }

@@ -1,6 +1,6 @@
 // Package drift finds the settings in which the members of a fleet differ. It is pure.
 //
-// Keys have the forms "fencepost.KEY", "fleet.KEY", "shards.NAME.KEY" and "databases.NAME.KEY".
+// Keys have the forms "fencepost.KEY", "fleet.KEY", "shards.NAME.KEY", "databases.NAME.KEY" and "users.NAME.KEY".
 package drift
 
 import (
@@ -17,6 +17,7 @@ import (
 const Grace = 30 * time.Second
 
 // Member is one member's settings. A key that it lacks is not compared, because its version may not know that setting.
+// If it has the same key without a name, such as "users..pool_mode", it knows the setting and has left it unset.
 type Member struct {
 	Name     string
 	Settings map[string]string
@@ -125,10 +126,26 @@ func tabulate(members []Member) table {
 			t.add(key, m.Settings[key], m.Name)
 		}
 	}
+	settings := slices.Sorted(maps.Keys(t))
 	t.splitList(Shards, members)
 	t.splitList(Databases, members)
 	t.splitList(Users, members)
+	for _, key := range settings {
+		t.addUnset(key, members)
+	}
 	return t
+}
+
+// addUnset adds the members that have left a setting of a database or user unset. One that lacks the whole section differs only in that.
+func (t table) addUnset(key string, members []Member) {
+	section, name, setting := splitKey(key)
+	for _, m := range members {
+		_, isSet := m.Settings[key]
+		_, isKnown := m.Settings[section+".."+setting]
+		if isKnown && !isSet && !slices.Contains(t[section+"."+name][Absent], m.Name) {
+			t.add(key, "", m.Name)
+		}
+	}
 }
 
 // splitList replaces a list of sections by a key for each section.

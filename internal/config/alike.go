@@ -20,7 +20,7 @@ const (
 )
 
 var comparedSections = map[string][]setting{
-	"fencepost": fencepostSettings, "fleet": fleetSettings, "shards": shardSettings, "databases": databaseSettings,
+	"fencepost": fencepostSettings, "fleet": fleetSettings, "shards": shardSettings, "databases": databaseSettings, "users": userSettings,
 }
 
 // ComparisonOf returns the tag of a setting, such as "pool_mode" in "databases". It is empty if the setting is unknown or has none.
@@ -35,18 +35,28 @@ func ComparisonOf(section, key string) Comparison {
 
 // Alike returns the settings that the members of a fleet compare, under keys such as "shards.main.on_promotion". The keys
 // "shards", "databases" and "users" have the names of those sections, one on each line. It needs a fleet.
+//
+// There can be thousands of databases and users, so what they leave unset has no key. A key without a name, such as "users..pool_mode",
+// tells the other members that this version would have sent that setting.
 func (c *Config) Alike() map[string]string {
 	all := map[string]string{
 		"shards":    strings.Join(slices.Sorted(maps.Keys(c.Shards)), "\n"),
 		"databases": strings.Join(slices.Sorted(maps.Keys(c.Databases)), "\n"),
 	}
 	add := func(prefix string, section any, settings []setting) {
+		kind, name, _ := strings.Cut(prefix, ".")
+		omitsUnset := name != "" && kind != "shards"
 		for _, s := range settings {
-			if s.compare != "" {
-				all[prefix+"."+s.key] = formatValue(reflect.ValueOf(section).Elem().Field(s.index).Interface())
+			if s.compare == "" {
+				continue
+			}
+			if text := formatValue(reflect.ValueOf(section).Elem().Field(s.index).Interface()); text != "" || !omitsUnset {
+				all[prefix+"."+s.key] = text
 			}
 		}
 	}
+	add("databases.", &Database{}, databaseSettings)
+	add("users.", &User{}, userSettings)
 	add("fencepost", &c.Fencepost, fencepostSettings)
 	if !c.looksUp() { // Otherwise a user need not be listed.
 		all["users"] = strings.Join(sortedKeys(c.Users), "\n")
@@ -63,6 +73,9 @@ func (c *Config) Alike() map[string]string {
 		add("databases."+name, db, databaseSettings)
 		all["databases."+name+".dbname"] = cmp.Or(db.DBName, name)
 		all["databases."+name+".pool_size"] = formatValue(db.PoolSize.Or(c.Fencepost.DefaultPoolSize))
+	}
+	for name, user := range c.Users {
+		add("users."+name, user, userSettings)
 	}
 	return all
 }

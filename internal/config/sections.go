@@ -46,7 +46,7 @@ type Database struct {
 	// fill the pool. If a function created the state, "refuse" disconnects the client afterwards. If unset, it is "allow".
 	Pin Pin `key:"pin" example:"refuse" reload:"yes"`
 	// Overrides session_isolation for this database.
-	SessionIsolation SessionIsolation `key:"session_isolation" example:"always" reload:"yes"`
+	SessionIsolation SessionIsolation `key:"session_isolation" example:"always" reload:"yes" compare:"behaviour"`
 	// Overrides reads for this database.
 	Reads Reads `key:"reads" example:"fresh" reload:"yes" compare:"behaviour"`
 	// Overrides reads_wait for this database.
@@ -60,17 +60,17 @@ type Database struct {
 	// Overrides max_db_client_connections for this database. 0 is no limit.
 	MaxDBClientConnections Optional[int] `key:"max_db_client_connections" example:"400" min:"0" max:"1000000" unit:"connections" reload:"yes" compare:"local"`
 	// Overrides query_wait_timeout for this database.
-	QueryWaitTimeout Optional[time.Duration] `key:"query_wait_timeout" example:"30s" min:"0s" max:"8760h" reload:"yes"`
+	QueryWaitTimeout Optional[time.Duration] `key:"query_wait_timeout" example:"30s" min:"0s" max:"8760h" reload:"yes" compare:"behaviour"`
 	// Overrides failover_enabled for this database.
-	FailoverEnabled Optional[bool] `key:"failover_enabled" example:"false" reload:"yes"`
+	FailoverEnabled Optional[bool] `key:"failover_enabled" example:"false" reload:"yes" compare:"behaviour"`
 	// Overrides failover_max_reconnect for this database.
 	FailoverMaxReconnect Optional[time.Duration] `key:"failover_max_reconnect" example:"30s" min:"1ms" max:"8760h" reload:"yes"`
 	// Overrides failover_replay_session_state for this database.
-	FailoverReplaySessionState Optional[bool] `key:"failover_replay_session_state" example:"true" reload:"yes"`
+	FailoverReplaySessionState Optional[bool] `key:"failover_replay_session_state" example:"true" reload:"yes" compare:"behaviour"`
 	// Overrides resolve_commits for this database.
-	ResolveCommits Optional[bool] `key:"resolve_commits" example:"true" reload:"yes"`
+	ResolveCommits Optional[bool] `key:"resolve_commits" example:"true" reload:"yes" compare:"behaviour"`
 	// Overrides failover_replay_transactions for this database.
-	FailoverReplayTransactions Optional[bool] `key:"failover_replay_transactions" example:"true" reload:"yes"`
+	FailoverReplayTransactions Optional[bool] `key:"failover_replay_transactions" example:"true" reload:"yes" compare:"behaviour"`
 	// Overrides server_lifetime for this database.
 	ServerLifetime Optional[time.Duration] `key:"server_lifetime" example:"30m" min:"0s" max:"8760h" reload:"yes"`
 	// Overrides quick_pool_size for this database.
@@ -108,9 +108,9 @@ type User struct {
 	// password expires. If unset, password is used.
 	PasswordCommand Command `key:"password_command" example:"/usr/local/bin/token,{host}" reload:"yes"`
 	// Overrides pool_mode for this user.
-	PoolMode PoolMode `key:"pool_mode" example:"session" reload:"yes"`
+	PoolMode PoolMode `key:"pool_mode" example:"session" reload:"yes" compare:"behaviour"`
 	// Overrides reads for this user.
-	Reads Reads `key:"reads" example:"lagging" reload:"yes"`
+	Reads Reads `key:"reads" example:"lagging" reload:"yes" compare:"behaviour"`
 	// Overrides reads_wait for this user.
 	ReadsWait Optional[time.Duration] `key:"reads_wait" example:"500ms" min:"1ms" max:"1m" reload:"yes"`
 	// Overrides default_pool_size for the pools of this user.
@@ -118,25 +118,25 @@ type User struct {
 	// Overrides max_user_client_connections for this user. 0 is no limit.
 	MaxUserClientConnections Optional[int] `key:"max_user_client_connections" example:"200" min:"0" max:"1000000" unit:"connections" reload:"yes"`
 	// Overrides query_wait_timeout for this user.
-	QueryWaitTimeout Optional[time.Duration] `key:"query_wait_timeout" example:"10s" min:"0s" max:"8760h" reload:"yes"`
+	QueryWaitTimeout Optional[time.Duration] `key:"query_wait_timeout" example:"10s" min:"0s" max:"8760h" reload:"yes" compare:"behaviour"`
 	// Overrides query_timeout for this user.
-	QueryTimeout Optional[time.Duration] `key:"query_timeout" example:"30s" min:"0s" max:"8760h" reload:"yes"`
+	QueryTimeout Optional[time.Duration] `key:"query_timeout" example:"30s" min:"0s" max:"8760h" reload:"yes" compare:"behaviour"`
 	// Overrides idle_transaction_timeout for this user.
-	IdleTransactionTimeout Optional[time.Duration] `key:"idle_transaction_timeout" example:"1m" min:"0s" max:"8760h" reload:"yes"`
+	IdleTransactionTimeout Optional[time.Duration] `key:"idle_transaction_timeout" example:"1m" min:"0s" max:"8760h" reload:"yes" compare:"behaviour"`
 	// Overrides transaction_timeout for this user.
-	TransactionTimeout Optional[time.Duration] `key:"transaction_timeout" example:"10m" min:"0s" max:"8760h" reload:"yes"`
+	TransactionTimeout Optional[time.Duration] `key:"transaction_timeout" example:"10m" min:"0s" max:"8760h" reload:"yes" compare:"behaviour"`
 	// Overrides failover_enabled for this user.
-	FailoverEnabled Optional[bool] `key:"failover_enabled" example:"false" reload:"yes"`
+	FailoverEnabled Optional[bool] `key:"failover_enabled" example:"false" reload:"yes" compare:"behaviour"`
 	// Overrides failover_max_reconnect for this user.
 	FailoverMaxReconnect Optional[time.Duration] `key:"failover_max_reconnect" example:"30s" min:"1ms" max:"8760h" reload:"yes"`
 	// Overrides failover_replay_session_state for this user.
-	FailoverReplaySessionState Optional[bool] `key:"failover_replay_session_state" example:"true" reload:"yes"`
+	FailoverReplaySessionState Optional[bool] `key:"failover_replay_session_state" example:"true" reload:"yes" compare:"behaviour"`
 	// Overrides resolve_commits for this user.
-	ResolveCommits Optional[bool] `key:"resolve_commits" example:"true" reload:"yes"`
+	ResolveCommits Optional[bool] `key:"resolve_commits" example:"true" reload:"yes" compare:"behaviour"`
 	// Overrides failover_replay_transactions for this user.
-	FailoverReplayTransactions Optional[bool] `key:"failover_replay_transactions" example:"true" reload:"yes"`
+	FailoverReplayTransactions Optional[bool] `key:"failover_replay_transactions" example:"true" reload:"yes" compare:"behaviour"`
 	// Overrides client_idle_timeout for this user.
-	ClientIdleTimeout Optional[time.Duration] `key:"client_idle_timeout" example:"1h" min:"0s" max:"8760h" reload:"yes"`
+	ClientIdleTimeout Optional[time.Duration] `key:"client_idle_timeout" example:"1h" min:"0s" max:"8760h" reload:"yes" compare:"behaviour"`
 	// Overrides quick_pool_size for the pools of this user.
 	QuickPoolSize Optional[int] `key:"quick_pool_size" example:"1" min:"0" max:"1000" unit:"connections" reload:"yes"`
 	// Overrides reserve_pool_size for the pools of this user.

@@ -1,0 +1,61 @@
+package fleets
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"fencepost/soak/fleet"
+	"fencepost/soak/rig/fetch"
+	"fencepost/soak/rig/product"
+	. "fencepost/test/e2e"
+)
+
+// withOverrides adds databases, and overrides that version 0.5 does not send.
+func withOverrides(t *testing.T, s product.Settings, databases int) {
+	for n := range databases {
+		Must(t, s.Add(fmt.Sprintf("[databases.tenant%03d]\nshard = 'main'\nquery_wait_timeout = '5s'", n)))
+	}
+	Must(t, s.Add("[users.reports]\nquery_timeout = '1m'"))
+}
+
+// differsOnlyIn waits until a member names a difference, and expects no other.
+func differsOnlyIn(t *testing.T, m *fleet.Member, differences ...string) {
+	t.Helper()
+	shows(t, m, differences...)
+	said, err := m.Problems(t.Context())
+	if Must(t, err); strings.Count(said, " there") != len(differences) {
+		t.Errorf("SHOW FLEET of %s: %s", m.Name, said)
+	}
+}
+
+func TestDifferencesAmongManyDatabases(t *testing.T) {
+	t.Parallel()
+	l := StartFleet(t, fleet.Config{Members: 2, Change: func(i int, s product.Settings) {
+		withOverrides(t, s, 700)
+		if i == 1 {
+			Must(t, s.Add("[databases.tenant000]\ndbname = 'old'\n[databases.tenant699]\nresolve_commits = true\n[users.reports]\npool_mode = 'session'"))
+			shard := s["shards"]["main"].(product.Section)
+			hosts := slices.Clone(shard["hosts"].([]string))
+			slices.Reverse(hosts)
+			shard["hosts"] = hosts
+		}
+	}})
+	for _, m := range l.Members {
+		differsOnlyIn(t, m, "databases.tenant000.dbname", "databases.tenant699.resolve_commits", "users.reports.pool_mode")
+	}
+}
+
+// The one difference shows that each side has read the other's settings.
+func TestDifferencesBesideTheLastRelease(t *testing.T) {
+	t.Parallel()
+	released, _ := ReleasedProgram(t, fetch.LastRelease)
+	l := StartFleet(t, fleet.Config{Members: 2, Programs: []string{released}, Change: func(i int, s product.Settings) {
+		withOverrides(t, s, 3)
+		Must(t, s.Add(fmt.Sprintf("[databases.tenant000]\ndbname = 'copy%d'", i)))
+	}})
+	for _, m := range l.Members {
+		differsOnlyIn(t, m, "databases.tenant000.dbname")
+	}
+}
