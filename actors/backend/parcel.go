@@ -51,7 +51,7 @@ type Home struct {
 	Mailbox    *eventloop.Mailbox
 	Lane, Self *actor.PID
 	Owner      any
-	Target     Target // only its callbacks are taken
+	Target     Target // replaces all but the host, because the callbacks of the last lane belong to another loop
 }
 
 // Open puts the connection on its new loop, where it may be granted at once. After an error it is closed.
@@ -59,10 +59,9 @@ func (p *Parcel) Open(h Home) (err error) {
 	b := p.Backend
 	b.system, b.loop, b.mb, b.lane, b.self, b.owner = h.System, h.Loop, h.Mailbox, h.Lane, h.Self, h.Owner
 	b.clock = h.Clock
-	b.target.Lost, b.target.Doubt, b.target.StoodStill = h.Target.Lost, h.Target.Doubt, h.Target.StoodStill
-	b.target.Synchronous, b.target.Use = h.Target.Synchronous, h.Target.Use
+	h.Target.Host, h.Target.Name = b.target.Host, b.target.Name // Target.Hosts may have chosen them at the login.
+	b.target = h.Target
 	b.bindTimers()
-	b.target.HostState = h.Target.HostState
 	if earlier := b.clock.Now().Add(-peekAfter); b.idleSince > earlier {
 		b.idleSince = earlier // no loop has watched the socket, so Usable peeks
 	}
