@@ -102,9 +102,14 @@ func loginFamilies(l survey.Logins) []metrics.Family {
 		add("servers", shard, l.WithServers[shard])
 	}
 	failures := metrics.Family{Name: "password_command_failures", Type: metrics.Gauge, Labels: []string{"user", "host"},
-		Help: "Failures of a user's password_command since it last succeeded."}
-	for _, t := range l.Tokens {
-		failures.Samples = append(failures.Samples, metrics.Sample{Value: float64(t.Failures), Labels: []string{t.User, t.Host}})
+		Help: "Failures of a user's password_command since it last succeeded. If it runs for several shards, this is the highest count."}
+	for _, t := range l.Tokens { // A command runs for each shard, and perhaps for each port. The labels do not tell these apart.
+		labels := []string{t.User, t.Host}
+		if i := slices.IndexFunc(failures.Samples, func(s metrics.Sample) bool { return slices.Equal(s.Labels, labels) }); i >= 0 {
+			failures.Samples[i].Value = max(failures.Samples[i].Value, float64(t.Failures))
+		} else {
+			failures.Samples = append(failures.Samples, metrics.Sample{Value: float64(t.Failures), Labels: labels})
+		}
 	}
 	expiry := metrics.Family{Name: "certificate_expiry_timestamp_seconds", Type: metrics.Gauge, Labels: []string{"with", "shard"},
 		Help: "Earliest expiry time of the certificates that Fencepost presents to clients (label with=clients), or to the servers of a shard (with=servers)."}

@@ -77,6 +77,9 @@ func merge(p, o *survey.Pool) {
 	p.Waiting += o.Waiting
 	p.BeingCanceled += o.BeingCanceled
 	p.Cancelling += o.Cancelling
+	p.Quick += o.Quick
+	p.Extras += o.Extras
+	p.IsCongested = p.IsCongested || o.IsCongested
 	p.Oldest, p.Paused, p.Failing = max(p.Oldest, o.Oldest), p.Paused || o.Paused, p.Failing || o.Failing
 	for i, n := range o.Servers {
 		p.Servers[i] += n

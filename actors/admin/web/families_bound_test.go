@@ -2,12 +2,14 @@ package web
 
 import (
 	"fmt"
+	"reflect"
 	"testing"
 	"time"
 
 	"fencepost/actors/admin/survey"
 	"fencepost/actors/admin/web/page"
 	"fencepost/actors/lane"
+	"fencepost/internal/metrics"
 )
 
 // somePools has a pool for each letter, with n transactions.
@@ -52,5 +54,28 @@ func TestChartsKeepAnHour(t *testing.T) {
 	got := fmt.Sprintln(len(c.pools[lane.PoolKey{Database: "a"}].points), len(c.pools[lane.PoolKey{Database: "b"}].points), all[page.Transactions].Last, all[page.Wait].Peak, all[0].Span)
 	if got != "360 0 14 ≤ 3 s 60 min\n" {
 		t.Error(got)
+	}
+}
+
+func TestOtherPoolHasEveryGauge(t *testing.T) {
+	t.Parallel()
+	pools := somePools("abc", 1)
+	for _, p := range pools {
+		p.Spec = &survey.PoolSpec{Size: 1}
+		fields := reflect.ValueOf(p).Elem()
+		for i := range fields.NumField() {
+			if field := fields.Field(i); field.CanInt() {
+				field.SetInt(1)
+			} else if field.Kind() == reflect.Bool {
+				field.SetBool(true)
+			}
+		}
+	}
+	var b poolBound
+	other := b.fold(pools, 1, true)[1]
+	for _, c := range poolColumns {
+		if c.typ == metrics.Gauge && c.value(other) == 0 {
+			t.Errorf("pool_%s is 0 for %s", c.name, other.Key.Database)
+		}
 	}
 }
