@@ -32,19 +32,11 @@ func FitsParse(body []byte) bool {
 // those rows only in answer to a Query.
 func MayFireRule(text []byte) bool {
 	l := Lex(text)
-	head := l.Next()
-	for head.Sign == ';' {
-		head = l.Next()
-	}
+	head := l.nextHead()
 	if !l.Is(head, "with") {
 		return l.Is(head, "insert", "update", "delete", "execute")
 	}
-	for t := l.Next(); !t.Ends(); t = l.Next() {
-		if l.Is(t, "insert", "update", "delete") {
-			return true
-		}
-	}
-	return false
+	return l.restHas("insert", "update", "delete")
 }
 
 // StreamsRows reports whether a statement is a query that changes no table itself. In a Query the server describes the rows of such a

@@ -50,11 +50,7 @@ func IsEmpty(text []byte) bool {
 		return false
 	}
 	l := Lex(text)
-	t := l.Next()
-	for t.Sign == ';' {
-		t = l.Next()
-	}
-	return t.Class == End && l.readsAlikeEverywhere()
+	return l.nextHead().Class == End && l.readsAlikeEverywhere()
 }
 
 // readsAlikeEverywhere is for a text that was read to its end. A server checks the encoding of comments, too, and a vertical tab is white

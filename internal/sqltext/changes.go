@@ -121,19 +121,12 @@ var (
 func isTransactional(text []byte) bool {
 	l := Lex(text)
 	hasStatement := false
-	for head := l.Next(); head.Class != End; head = l.Next() {
-		if head.Sign == ';' {
-			continue
-		}
+	for head := l.nextHead(); head.Class != End; head = l.nextHead() {
 		hasStatement = true
 		isUsualDDL := l.Is(head, "create", "alter", "drop") && l.among(l.Peek(), transactionalObjects)
-		if !isUsualDDL && !l.among(head, transactionalCommands) {
+		isUsual := isUsualDDL || l.among(head, transactionalCommands)
+		if !isUsual || l.restHas("concurrently") {
 			return false
-		}
-		for t := l.Next(); !t.Ends(); t = l.Next() {
-			if l.Is(t, "concurrently") {
-				return false
-			}
 		}
 	}
 	return hasStatement && !l.Unsure

@@ -41,8 +41,7 @@ func ReadCourse(text []byte, f Facts) (c Course) {
 			one := classify(l, t)
 			if first && one.Kind == Begin {
 				rest := l
-				for !rest.Next().Ends() {
-				}
+				rest.skipRest()
 				c.Beginning, c.Begins = ReadBegin(l.text[t.Start:rest.at])
 			}
 			if rest := l; l.Is(t, "set") {
@@ -69,12 +68,11 @@ func mayShowCourse(text []byte) bool {
 // MayRunQuery reports whether a text has a statement that may evaluate an expression, unlike SET, LOCK or SAVEPOINT.
 func MayRunQuery(text []byte) bool {
 	l := Lex(text)
-	atHead := true
-	for t := l.Next(); t.Class != End; t = l.Next() {
-		if atHead && t.Sign != ';' && !l.Is(t, commandsWithoutQuery...) {
+	for head := l.nextHead(); head.Class != End; head = l.nextHead() {
+		if !l.Is(head, commandsWithoutQuery...) {
 			return true
 		}
-		atHead = t.Sign == ';'
+		l.skipRest()
 	}
 	return l.Unsure
 }

@@ -124,6 +124,28 @@ func (l *Lexer) Next() Token {
 	}
 }
 
+// nextHead is Next that also passes over semicolons. Between statements, it returns the first token of the next one.
+func (l *Lexer) nextHead() Token {
+	for {
+		if t := l.Any(); t.Class != Comment && t.Sign != ';' {
+			return t
+		}
+	}
+}
+
+// restHas reads up to one of the keywords, and reports true. If the statement has none of them, it reads to its end.
+func (l *Lexer) restHas(words ...string) bool {
+	for t := l.Next(); !t.Ends(); t = l.Next() {
+		if l.Is(t, words...) {
+			return true
+		}
+	}
+	return false
+}
+
+// skipRest reads to the end of the statement.
+func (l *Lexer) skipRest() { l.restHas() }
+
 // Peek is what Next would return.
 func (l *Lexer) Peek() Token {
 	ahead := *l

@@ -52,10 +52,7 @@ func ReadSignal(text []byte) (Signal, bool) {
 	if l.skipsWord("as") || l.Peek().IsName() && !l.among(l.Peek(), noBareLabels) {
 		s.Column = l.Identifier(l.Next())
 	}
-	for l.Peek().Sign == ';' {
-		l.Next()
-	}
-	return s, s.Column != "" && l.Next().Class == End && !l.Unsure
+	return s, s.Column != "" && l.nextHead().Class == End && !l.Unsure
 }
 
 // noBareLabels are the keywords that name a column only after AS.

@@ -33,10 +33,7 @@ func IsOneReadStep(text []byte, f Facts) bool { return f.Kind == Select && !cont
 // NextStep reads the next statement, and reports false if there is none. parameter returns the value of $n, or nil if that is not
 // known. It is itself nil for a text that is only prepared.
 func (l *Lexer) NextStep(parameter func(n int) []byte) (step Step, found bool) {
-	head := l.Next()
-	for head.Sign == ';' {
-		head = l.Next()
-	}
+	head := l.nextHead()
 	if head.Class == End {
 		return step, false
 	}
@@ -164,11 +161,7 @@ func (l *Lexer) onlySetsLocally(parameter func(n int) []byte) bool {
 
 // setsLocally reads one call of such a step.
 func (l *Lexer) setsLocally(parameter func(n int) []byte) bool {
-	function := l.Next()
-	if l.Spells(function, "pg_catalog") && l.Next().Sign == '.' {
-		function = l.Next()
-	}
-	if !l.Spells(function, "set_config") || l.Next().Sign != '(' {
+	if !l.Spells(l.builtinName(), "set_config") || l.Next().Sign != '(' {
 		return false
 	}
 	var buffer NameBuffer

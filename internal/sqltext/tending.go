@@ -4,13 +4,10 @@ package sqltext
 // reads no data, so any server can run it. An empty text counts too.
 func OnlyTendsSession(text []byte) bool {
 	l := Lex(text)
-	for head := l.Next(); head.Class != End; head = l.Next() {
+	for head := l.nextHead(); head.Class != End; head = l.nextHead() {
 		switch {
-		case head.Sign == ';':
 		case l.Is(head, "set", "reset", "discard", "close", "unlisten", "deallocate"):
-			for !head.Ends() {
-				head = l.Next()
-			}
+			l.skipRest()
 		case !l.Is(head, "select") || !l.onlyUnlocks():
 			return false
 		}
