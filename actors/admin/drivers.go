@@ -113,7 +113,7 @@ func ignoredSet(x *execution) error {
 func selectAlias(x *execution, s statement) error {
 	args := s.args()
 	if len(args) == 3 && args[0].is("version") && args[1].kind == '(' && args[2].kind == ')' {
-		x.out = show.Version(x.showRequest()).Encode(x.out, "SELECT 1")
+		x.out = show.Version(x.showRequest(x.ctx)).Encode(x.out, "SELECT 1")
 		return nil
 	}
 	if len(args) == 1 && (args[0].kind == 's' || number(args[0])) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 
+	"fencepost/actors/admin/ask"
 	"fencepost/actors/admin/show"
 	"fencepost/actors/admin/survey"
 	"fencepost/internal/pgerr"
@@ -25,6 +26,7 @@ func showCommand(x *execution, s statement) error {
 		return x.done("SHOW")
 	}
 	build, ok := show.Tables[name]
+	limit := ask.Limit
 	switch scoped := show.ScopedTables[name]; {
 	case scoped != nil:
 		sc, err := scope(s, name == "queries")
@@ -32,12 +34,15 @@ func showCommand(x *execution, s statement) error {
 			return err
 		}
 		build = func(r *show.Request) (*show.Table, error) { return scoped(r, sc) }
+		limit = sc.Limit()
 	case !ok || len(args) > 1:
 		return pgerr.ConsoleSyntax(s.text)
 	case build == nil:
 		return pgerr.FeatureNotSupported("SHOW " + strings.ToUpper(name) + " is not available")
 	}
-	t, err := build(x.showRequest())
+	ctx, cancel := context.WithTimeout(x.ctx, limit)
+	defer cancel()
+	t, err := build(x.showRequest(ctx))
 	if x.ctx.Err() != nil { // then answers are missing because the session has ended
 		return context.Cause(x.ctx)
 	}
@@ -48,8 +53,8 @@ func showCommand(x *execution, s statement) error {
 	return nil
 }
 
-func (x *execution) showRequest() *show.Request {
-	return &show.Request{Context: x.ctx, Application: x.cmd.Application, Notice: x.notice,
+func (x *execution) showRequest(ctx context.Context) *show.Request {
+	return &show.Request{Context: ctx, Application: x.cmd.Application, Notice: x.notice,
 		Process: x.ops, Orders: x.c.orders, History: &x.c.stats, Disabled: x.c.disabled}
 }
 

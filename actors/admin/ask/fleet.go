@@ -2,6 +2,7 @@ package ask
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"fencepost/cluster"
@@ -28,7 +29,7 @@ func Fleet(ctx context.Context, ops Process) (*cluster.Description, error) {
 	switch d, ok := Await(limited, reply); {
 	case ok:
 		return d, nil
-	case ctx.Err() != nil: // the session has ended: that the fleet is silent means nothing
+	case errors.Is(ctx.Err(), context.Canceled): // the session has ended: that the fleet is silent means nothing
 		return nil, context.Cause(ctx)
 	}
 	return nil, errSilentFleet

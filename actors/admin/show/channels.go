@@ -11,9 +11,7 @@ var errSilentChannels = errors.New("no answer in time from the listener for noti
 // showChannels is SHOW CHANNELS, which PgBouncer has not: a row for each pool whose clients listen.
 func showChannels(x *Request) (*Table, error) {
 	t := &Table{Columns: "sssqiiqq", Names: []string{"database", "user", "host", "server_id", "channels", "clients", "notifications", "delivered"}}
-	ctx, cancel := x.limited()
-	defer cancel()
-	rows, ok := survey.AskChannels(x.Process).Rows(ctx)
+	rows, ok := survey.AskChannels(x.Process).Rows(x.Context)
 	if !ok {
 		return t, errSilentChannels
 	}

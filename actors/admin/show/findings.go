@@ -12,9 +12,7 @@ import (
 func showExplanations(x *Request) *Table { return Explanations(x.diagnose()) }
 
 func (x *Request) diagnose() *diagnosis.Diagnosis {
-	ctx, cancel := x.limited()
-	defer cancel()
-	return diagnosis.Diagnose(survey.Take(ctx, x.Process))
+	return diagnosis.Diagnose(survey.Take(x.Context, x.Process))
 }
 
 // Explanations has each shard in sentences, beginning with what is wrong.

@@ -1,7 +1,6 @@
 package show
 
 import (
-	"context"
 	"fmt"
 	"time"
 
@@ -13,9 +12,7 @@ func millis(d time.Duration) string { return fmt.Sprintf("%.3f", float64(d)/floa
 
 // showHolders is SHOW HOLDERS, which PgBouncer has not: the server connections in use.
 func showHolders(x *Request, sc survey.Scope) (*Table, error) {
-	ctx, cancel := context.WithTimeout(x.Context, sc.Limit())
-	defer cancel()
-	all, gaps, err := survey.Holders(ctx, x.Process, sc)
+	all, gaps, err := survey.Holders(x.Context, x.Process, sc)
 	t := &Table{Columns: "ssssissqqqqssqs", Names: []string{"database", "user", "application_name", "addr", "port", "state", "since", "held_ms", "xact_ms",
 		"state_ms", "server_pid", "host", "pinned", "client_id", "query"}}
 	if sc.Fleet {
@@ -51,9 +48,7 @@ func showHolders(x *Request, sc survey.Scope) (*Table, error) {
 
 // showQueries is SHOW QUERIES, which PgBouncer has not: the statements by shape.
 func showQueries(x *Request, sc survey.Scope) (*Table, error) {
-	ctx, cancel := context.WithTimeout(x.Context, sc.Limit())
-	defer cancel()
-	all, gaps, err := survey.Queries(ctx, x.Process, sc)
+	all, gaps, err := survey.Queries(x.Context, x.Process, sc)
 	t := &Table{Columns: "sssqqNNNNss", Names: []string{"database", "user", "application_name", "calls", "errors", "wait_ms", "server_ms",
 		"idle_in_transaction_ms", "share_percent", "query_id", "query"}}
 	if !sc.ByApplication {
@@ -85,9 +80,7 @@ func (x *Request) notices(texts []string) {
 
 // showWaiters is SHOW WAITERS, which PgBouncer does not have.
 func showWaiters(x *Request) (*Table, error) {
-	ctx, cancel := x.limited()
-	defer cancel()
-	rows, total, err := survey.Waiters(ctx, x.Process)
+	rows, total, err := survey.Waiters(x.Context, x.Process)
 	t := &Table{Columns: "ssssiqqsi", Names: []string{"database", "user", "application_name", "addr", "port", "wait_ms", "client_id", "query", "quick"}}
 	for i := range rows {
 		w := &rows[i]

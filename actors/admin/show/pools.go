@@ -15,13 +15,11 @@ import (
 // sv_idle, sv_used and sv_login. sv_used are those being cleaned after a client or being closed. sv_active_cancel and
 // cl_active_cancel_req are cancel requests on their way to a server, which take no connection of the pool.
 func showPools(x *Request) (*Table, error) {
-	ctx, cancel := x.limited()
-	defer cancel()
-	rows, err := ask.BriefLanes(ctx, x.Process)
+	rows, err := ask.BriefLanes(x.Context, x.Process)
 	if err != nil {
 		return nil, err
 	}
-	own, err := survey.Consoles(ctx, x.Process)
+	own, err := survey.Consoles(x.Context, x.Process)
 	if err != nil {
 		return nil, err
 	}
@@ -53,18 +51,16 @@ func (t *Table) sort() {
 // showDatabases is SHOW DATABASES: those in the settings, and those that are used or paused by way of "*". host and port
 // are those of the primary, NULL while there is none.
 func showDatabases(x *Request) (*Table, error) {
-	ctx, cancel := x.limited()
-	defer cancel()
-	rows, err := ask.BriefLanes(ctx, x.Process)
+	rows, err := ask.BriefLanes(x.Context, x.Process)
 	if err != nil {
 		return nil, err
 	}
-	own, err := survey.Consoles(ctx, x.Process)
+	own, err := survey.Consoles(x.Context, x.Process)
 	if err != nil {
 		return nil, err
 	}
 	cfg := x.Process.Config()
-	elected := survey.ElectedHosts(ctx, x.Process, rows)
+	elected := survey.ElectedHosts(x.Context, x.Process, rows)
 	clients := map[string]int{}
 	for name := range cfg.Databases {
 		if name != "*" {
@@ -104,13 +100,11 @@ func showDatabases(x *Request) (*Table, error) {
 
 // showUsers is SHOW USERS: those in the settings. current_connections are server connections logged in as that user.
 func showUsers(x *Request) (*Table, error) {
-	ctx, cancel := x.limited()
-	defer cancel()
-	rows, err := ask.BriefLanes(ctx, x.Process)
+	rows, err := ask.BriefLanes(x.Context, x.Process)
 	if err != nil {
 		return nil, err
 	}
-	cl, err := survey.Clients(ctx, x.Process)
+	cl, err := survey.Clients(x.Context, x.Process)
 	if err != nil {
 		return nil, err
 	}
@@ -142,13 +136,11 @@ func showUsers(x *Request) (*Table, error) {
 
 // showLists is SHOW LISTS. What PgBouncer keeps in free lists and DNS caches does not exist here and is 0.
 func showLists(x *Request) (*Table, error) {
-	ctx, cancel := x.limited()
-	defer cancel()
-	rows, err := ask.BriefLanes(ctx, x.Process)
+	rows, err := ask.BriefLanes(x.Context, x.Process)
 	if err != nil {
 		return nil, err
 	}
-	own, err := survey.Consoles(ctx, x.Process)
+	own, err := survey.Consoles(x.Context, x.Process)
 	if err != nil {
 		return nil, err
 	}

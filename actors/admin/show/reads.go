@@ -12,9 +12,7 @@ import (
 
 // showReads is SHOW READS: a row for each pool that has had such a read.
 func showReads(x *Request) (*Table, error) {
-	ctx, cancel := x.limited()
-	defer cancel()
-	rows, err := ask.BriefLanes(ctx, x.Process)
+	rows, err := ask.BriefLanes(x.Context, x.Process)
 	if err != nil {
 		return nil, err
 	}

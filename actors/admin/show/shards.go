@@ -21,9 +21,7 @@ const NoAnswer = "no answer in time from the part of Fencepost that tracks the s
 // showReplication is SHOW REPLICATION, which PgBouncer has not: what is known of each host. read_only is whether it
 // said that it takes no writes, for whatever reason; evidence_age_ms is how long ago it was asked for what is shown.
 func showReplication(x *Request) *Table {
-	ctx, cancel := x.limited()
-	defer cancel()
-	return replicationTable(time.Now(), ask.Shards(x.Process, x.Process.Shards()...).Answers(ctx)...)
+	return replicationTable(time.Now(), ask.Shards(x.Process, x.Process.Shards()...).Answers(x.Context)...)
 }
 
 func replicationTable(now time.Time, all ...ask.Described) *Table {
@@ -101,14 +99,12 @@ func note(h *shard.HostRow, now time.Time) string {
 // showShards is SHOW SHARDS, which PgBouncer has not. since and reason are those of the state; elected_since and
 // elected_reason those of the view. waiting are clients that wait for a server connection of the shard's pools.
 func showShards(x *Request) *Table {
-	ctx, cancel := x.limited()
-	defer cancel()
 	question := ask.Shards(x.Process, x.Process.Shards()...)
-	rows, err := ask.BriefLanes(ctx, x.Process)
+	rows, err := ask.BriefLanes(x.Context, x.Process)
 	if err != nil { // shards are worth showing all the same
 		x.Notice("the column waiting is empty: " + err.Error())
 	}
-	return shardsTable(survey.Queues(rows, err), question.Answers(ctx)...)
+	return shardsTable(survey.Queues(rows, err), question.Answers(x.Context)...)
 }
 
 // ShardOf returns a surveyed shard's row of SHOW SHARDS, and its rows of SHOW REPLICATION.
@@ -149,15 +145,13 @@ const MaxTransitions = 100
 
 // showElections is SHOW ELECTIONS, which PgBouncer has not: the last transitions of all shards, oldest first.
 func showElections(x *Request) *Table {
-	ctx, cancel := x.limited()
-	defer cancel()
 	type line struct {
 		shard string
 		shard.Transition
 	}
 	var lines []line
 	t := &Table{Columns: "ssqsssss", Names: []string{"at", "shard", "epoch", "kind", "host", "elected", "state", "reason"}}
-	for _, d := range ask.Shards(x.Process, x.Process.Shards()...).Answers(ctx) {
+	for _, d := range ask.Shards(x.Process, x.Process.Shards()...).Answers(x.Context) {
 		if d.Row == nil {
 			t.blank(map[string]any{"shard": d.Name, "reason": NoAnswer})
 			continue

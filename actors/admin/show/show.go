@@ -6,14 +6,13 @@ import (
 	"context"
 	"sync"
 
-	"fencepost/actors/admin/ask"
 	"fencepost/actors/admin/orders"
 	"fencepost/actors/admin/survey"
 )
 
 // Request is one SHOW command, with all that its table may need.
 type Request struct {
-	// Context ends when the client cancels the command or leaves.
+	// Context ends when the client cancels the command or leaves, or when the time for the answers is over.
 	Context context.Context
 	// Application is the client's application_name.
 	Application string
@@ -25,11 +24,6 @@ type Request struct {
 	History *History
 	// Disabled has the names of the databases that take no new clients.
 	Disabled *sync.Map
-}
-
-// limited is the context for what the event loops have to answer.
-func (x *Request) limited() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(x.Context, ask.Limit)
 }
 
 // consoleDatabase is the name the console goes by in its own results, as in PgBouncer's.

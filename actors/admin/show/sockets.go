@@ -32,9 +32,7 @@ func socketTable() *Table {
 // link are not addresses but ids: a client's link is the ptr of its server connection. pinned, which PgBouncer has not, says why a
 // client keeps its server connection between transactions although the pool mode is not session.
 func showClients(x *Request) (*Table, error) {
-	ctx, cancel := x.limited()
-	defer cancel()
-	rows, err := survey.Clients(ctx, x.Process)
+	rows, err := survey.Clients(x.Context, x.Process)
 	if err != nil {
 		return nil, err
 	}
@@ -84,13 +82,11 @@ var serverStates = map[pool.State]string{pool.Dialling: "new", pool.Idle: "idle"
 // showServers is SHOW SERVERS. request_time is when the connection came into its present state. host, which PgBouncer has
 // not, is the host of the shard that it goes to, also before it is connected and through a Unix socket.
 func showServers(x *Request) (*Table, error) {
-	ctx, cancel := x.limited()
-	defer cancel()
-	rows, err := ask.Lanes(ctx, x.Process)
+	rows, err := ask.Lanes(x.Context, x.Process)
 	if err != nil {
 		return nil, err
 	}
-	cl, err := survey.Clients(ctx, x.Process)
+	cl, err := survey.Clients(x.Context, x.Process)
 	if err != nil {
 		return nil, err
 	}

@@ -8,10 +8,8 @@ import (
 
 // showSources is SHOW SOURCES, which PgBouncer has not: the last notice of each cluster manager.
 func showSources(x *Request) *Table {
-	ctx, cancel := x.limited()
-	defer cancel()
 	t := &Table{Columns: "ssssqqsss", Names: []string{"shard", "url", "state", "named", "generation", "age_ms", "notice", "reason", "last_error"}}
-	for _, d := range ask.Shards(x.Process, x.Process.Shards()...).Answers(ctx) {
+	for _, d := range ask.Shards(x.Process, x.Process.Shards()...).Answers(x.Context) {
 		if d.Row == nil {
 			t.blank(map[string]any{"shard": d.Name, "reason": NoAnswer})
 			continue

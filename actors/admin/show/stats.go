@@ -34,9 +34,7 @@ type stat struct {
 
 // statistics is what all views of SHOW STATS show: per database, sorted, and over all of them.
 func (x *Request) statistics() (by []stat, all stat, err error) {
-	ctx, cancel := x.limited()
-	defer cancel()
-	rows, err := ask.BriefLanes(ctx, x.Process)
+	rows, err := ask.BriefLanes(x.Context, x.Process)
 	if err != nil {
 		return nil, stat{}, err
 	}
@@ -121,9 +119,7 @@ func showTotals(x *Request) (*Table, error) {
 // showLatency is SHOW LATENCY: percentiles of each pool since its start, as the upper bounds of the histograms' buckets. NULL is
 // above the last bound, or without any count.
 func showLatency(x *Request) (*Table, error) {
-	ctx, cancel := x.limited()
-	defer cancel()
-	rows, err := ask.BriefLanes(ctx, x.Process)
+	rows, err := ask.BriefLanes(x.Context, x.Process)
 	if err != nil {
 		return nil, err
 	}
