@@ -141,9 +141,6 @@ func HandOver(c *Conn, h Handler, mb *Mailbox) {
 
 func (c *Conn) has(f flags) bool { return c.state&f != 0 }
 
-// Loop is the loop the connection lives on.
-func (c *Conn) Loop() Loop { return c.loop }
-
 // RemoteAddr is the peer's address.
 func (c *Conn) RemoteAddr() netip.AddrPort {
 	switch {
@@ -223,9 +220,6 @@ func (l *loop) settle(c *Conn) {
 
 // Pause stops OnData until Resume; hang-ups are still reported. Idempotent.
 func (c *Conn) Pause() { c.state |= paused }
-
-// Paused reports whether reading is paused.
-func (c *Conn) Paused() bool { return c.has(paused) }
 
 // Resume continues reading. If bytes are stashed or waiting in the socket OnData is called later in the same turn or
 // in the next one, never from inside Resume. Without a Pause before it does nothing: stashed bytes are not delivered

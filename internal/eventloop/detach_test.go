@@ -38,7 +38,7 @@ func TestDetachAndAdopt(t *testing.T) {
 			if moved, err = second.Adopt(s, h("second "), nil); err != nil {
 				t.Error(err)
 			}
-			if moved.Loop() != second || moved.RemoteAddr() != c.RemoteAddr() {
+			if moved.loop != second || moved.RemoteAddr() != c.RemoteAddr() {
 				t.Error("wrong loop or address")
 			}
 			moved.Write([]byte("hello"))

@@ -120,9 +120,6 @@ func (m *Mailbox) UserMessageCount() int {
 	return m.waiting(false)
 }
 
-// Suspended reports whether the actor failed and its supervisor has not decided yet. On the loop.
-func (m *Mailbox) Suspended() bool { return m.suspended }
-
 // Context is that of the mailbox's actor, for spawning a child of it from a callback, where Receive is not running. On the loop.
 func (m *Mailbox) Context() actor.SpawnerContext { return m.invoker.(actor.SpawnerContext) }
 

@@ -90,8 +90,8 @@ func TestMailboxSuspension(t *testing.T) {
 	r.mb.PostSystemMessage("x")
 	l.drain()
 	r.want(t, "system x")
-	if !r.mb.Suspended() || r.mb.UserMessageCount() != 1 {
-		t.Fatalf("suspended %v with %d messages", r.mb.Suspended(), r.mb.UserMessageCount())
+	if !r.mb.suspended || r.mb.UserMessageCount() != 1 {
+		t.Fatalf("suspended %v with %d messages", r.mb.suspended, r.mb.UserMessageCount())
 	}
 	r.mb.PostSystemMessage(&actor.ResumeMailbox{})
 	l.drain()
@@ -120,8 +120,8 @@ func TestMailboxFailSuspendsAtOnce(t *testing.T) {
 	r := newRecorder(l)
 	r.mb.PostUserMessage("a")
 	r.mb.Fail("bad callback")
-	if !r.mb.Suspended() || len(r.failures) != 1 {
-		t.Fatalf("suspended %v, failures %q", r.mb.Suspended(), r.failures)
+	if !r.mb.suspended || len(r.failures) != 1 {
+		t.Fatalf("suspended %v, failures %q", r.mb.suspended, r.failures)
 	}
 	l.drain()
 	r.want(t)

@@ -97,8 +97,8 @@ func TestPauseAndResume(t *testing.T) {
 			far.SetReadDeadline(time.Now().Add(time.Millisecond))
 			far.Read(make([]byte, 1))
 			r.on(func() {
-				if k.all.Len() > 0 || !c.Paused() {
-					t.Errorf("got %q, paused %v", k.all.String(), c.Paused())
+				if k.all.Len() > 0 || !c.has(paused) {
+					t.Errorf("got %q, paused %v", k.all.String(), c.has(paused))
 				}
 			})
 		}

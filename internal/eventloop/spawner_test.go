@@ -94,7 +94,7 @@ func TestSpawnerHandsOutTheActorsMailbox(t *testing.T) {
 		inner := make(chan bool, 1)
 		on(g.Loop(0), func() {
 			given.PostSystemMessage(&actor.SuspendMailbox{})
-			g.Loop(0).Post(func() { inner <- given.Suspended() })
+			g.Loop(0).Post(func() { inner <- given.suspended })
 		})
 		if !<-inner {
 			t.Fatal("produce was given another mailbox than the actor's")

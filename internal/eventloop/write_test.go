@@ -126,7 +126,7 @@ type proxy struct {
 }
 
 func (p *proxy) OnData(c *Conn, b []byte) {
-	if c.Paused() {
+	if c.has(paused) {
 		p.readsWhilePaused++
 	}
 	to := p.peer[c]
@@ -154,7 +154,7 @@ func TestPauseOnlyTheSource(t *testing.T) {
 		r.on(func() { p.peer[a], p.peer[b] = b, a })
 		all := pattern(16 << 20)
 		go farA.Write(all) // farB does not read yet
-		r.awaitOn(a.Paused)
+		r.awaitOn(func() bool { return a.has(paused) })
 		for range 100 { // the other way, and back through the slow peer's read side
 			r.write(farB, []byte("ping"))
 			if got := r.read(farA, 4); string(got) != "ping" {
@@ -162,7 +162,7 @@ func TestPauseOnlyTheSource(t *testing.T) {
 			}
 		}
 		r.on(func() {
-			if b.Paused() {
+			if b.has(paused) {
 				t.Error("the direction that flows is paused")
 			}
 		})
@@ -176,8 +176,8 @@ func TestPauseOnlyTheSource(t *testing.T) {
 			if p.readsWhilePaused > 0 {
 				t.Errorf("a paused source delivered %d reads", p.readsWhilePaused)
 			}
-			if a.Paused() || r.l.(*loop).count.QueuedBytes != 0 {
-				t.Errorf("paused %v, %d bytes queued at the end", a.Paused(), r.l.(*loop).count.QueuedBytes)
+			if a.has(paused) || r.l.(*loop).count.QueuedBytes != 0 {
+				t.Errorf("paused %v, %d bytes queued at the end", a.has(paused), r.l.(*loop).count.QueuedBytes)
 			}
 		})
 	})

@@ -52,7 +52,7 @@ type Sample struct {
 	Labels []string
 	// Value of a Counter or Gauge.
 	Value float64
-	// Histogram of a Distribution: a Snapshot, no longer changed by anyone.
+	// Histogram of a Distribution: a copy, no longer changed by anyone.
 	Histogram *Histogram
 }
 

@@ -37,7 +37,7 @@ var firstBucket = func() (first [65]uint8) {
 // Histogram counts durations in fixed buckets from 50 µs to 120 s and one for
 // all that is longer. The zero value is empty and ready. It is 208 bytes, holds
 // no pointers, and belongs to one goroutine or event loop at a time: others get
-// a Snapshot by message.
+// a copy by message.
 type Histogram struct {
 	buckets [len(bounds) + 1]uint64 // not cumulative; the last is +Inf
 	sum     float64                 // nanoseconds; an int64 of all waiting clients' time would overflow within weeks
@@ -54,9 +54,6 @@ func (h *Histogram) Observe(d time.Duration) {
 	h.buckets[i]++
 	h.sum += float64(d)
 }
-
-// Snapshot returns a copy, which the caller owns.
-func (h *Histogram) Snapshot() Histogram { return *h }
 
 // Merge adds what o has counted to h. A nil o counts nothing.
 func (h *Histogram) Merge(o *Histogram) {

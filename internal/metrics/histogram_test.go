@@ -89,13 +89,13 @@ func TestMerge(t *testing.T) {
 			t.Errorf("merged in order %v: %v, want %v", order, sum, all)
 		}
 	}
-	nested, outer := parts[1].Snapshot(), parts[0].Snapshot()
+	nested, outer := parts[1], parts[0]
 	nested.Merge(&parts[2])
 	outer.Merge(&nested)
 	if !same(&outer, &all) {
 		t.Error("merging is not associative")
 	}
-	before := all.Snapshot()
+	before := all
 	all.Merge(nil)
 	all.Merge(&Histogram{})
 	if before != all {
@@ -103,13 +103,13 @@ func TestMerge(t *testing.T) {
 	}
 }
 
-func TestSnapshotIsACopy(t *testing.T) {
+func TestCopySharesNothing(t *testing.T) {
 	var h Histogram
 	h.Observe(time.Second)
-	s := h.Snapshot()
+	s := h
 	h.Observe(time.Second)
 	if s.Count() != 1 || h.Count() != 2 {
-		t.Errorf("snapshot counts %d, the histogram %d", s.Count(), h.Count())
+		t.Errorf("the copy counts %d, the histogram %d", s.Count(), h.Count())
 	}
 }
 
@@ -136,7 +136,7 @@ func TestObserveAllocatesNothing(t *testing.T) {
 	var h, o Histogram
 	if n := testing.AllocsPerRun(100, func() {
 		h.Observe(1234567)
-		s := h.Snapshot()
+		s := h
 		o.Merge(&s)
 	}); n != 0 {
 		t.Errorf("%v allocations", n)

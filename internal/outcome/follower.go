@@ -65,16 +65,6 @@ func (f *Follower) BeginRequest(status byte) {
 // LoseTrack is for a message that the server may skip, or whose effect is not known for another reason.
 func (f *Follower) LoseTrack() { f.isCertain = false }
 
-// MissReads notes that reads were sent of which the follower was not told.
-func (f *Follower) MissReads() {
-	f.reads.hasGaps = true
-	f.hasOtherWork = true
-	f.hasRun = true
-}
-
-// InBlock reports whether the messages so far leave a transaction block open, if all of them succeed.
-func (f *Follower) InBlock() bool { return f.inBlock }
-
 // MayHaveWritten reports whether the open transaction may have written.
 func (f *Follower) MayHaveWritten() bool { return f.transaction.Risks&MayWrite != 0 }
 

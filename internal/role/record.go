@@ -53,7 +53,6 @@ type Record struct {
 	since    time.Time // when the present demotion began
 	doubt    Fact      // the last rise
 	failure  Fact      // the last loss, failed connect or senseless answer
-	lost     time.Time // the last loss
 	late     time.Time // the last doubt for lateness
 	heard    time.Time
 }
@@ -134,13 +133,7 @@ func (r *Record) Late(at time.Time, ttl time.Duration) bool {
 	return true
 }
 
-// Lost says that a connection to the host was lost: a doubt, and no host is elected on what was known before it.
-func (r *Record) Lost(at time.Time, why string) {
-	r.lost = later(r.lost, at)
-	r.Fail(at, why)
-}
-
-// Fail says that the host could not be asked: a doubt, and no host is elected on what was known before it.
+// Fail says that the host could not be asked, or that a connection to it was lost: a doubt, and no host is elected on what was known before it.
 func (r *Record) Fail(at time.Time, why string) {
 	raise(&r.failure, at, why)
 	r.Doubt(at, why)
@@ -195,9 +188,6 @@ func (r *Record) Doubts() Fact { return r.doubt }
 
 // Failure is the last loss, failed connect or senseless answer.
 func (r *Record) Failure() Fact { return r.failure }
-
-// LostAt is when a connection was lost last; zero: never.
-func (r *Record) LostAt() time.Time { return r.lost }
 
 // Demotion is the last one, whether it stands or not, with its cause and when it began.
 func (r *Record) Demotion() (f Fact, cause Cause, since time.Time) {

@@ -37,11 +37,11 @@ func TestStrength(t *testing.T) {
 		{"which counts from asking, not from answering", 3010, func(r *Record) { look(r, writable(10, 20)) }, "doubted: it was last seen writable more than 3s ago"},
 		{"an answer that is too old when it comes proves nothing", 4000, func(r *Record) { look(r, writable(10, 4000)) }, "doubted: it was last seen writable more than 3s ago"},
 		{"an older answer that comes later changes nothing", 3100, func(r *Record) { look(r, writable(200, 300)); look(r, writable(10, 400)) }, "proven: "},
-		{"a loss is doubt", 50, func(r *Record) { look(r, writable(10, 20)); r.Lost(at(30), "lost") }, "doubted: lost"},
-		{"an answer asked for before the loss does not end it", 50, func(r *Record) { r.Lost(at(30), "lost"); look(r, writable(29, 40)) }, "doubted: lost"},
-		{"nor one asked for at the same moment", 50, func(r *Record) { r.Lost(at(30), "lost"); look(r, writable(30, 40)) }, "doubted: lost"},
-		{"one asked for after it does", 50, func(r *Record) { r.Lost(at(30), "lost"); look(r, writable(31, 40)) }, "proven: "},
-		{"a loss told late, of before the proof, is no doubt", 50, func(r *Record) { look(r, writable(31, 40)); r.Lost(at(30), "lost") }, "proven: "},
+		{"a loss is doubt", 50, func(r *Record) { look(r, writable(10, 20)); r.Fail(at(30), "lost") }, "doubted: lost"},
+		{"an answer asked for before the loss does not end it", 50, func(r *Record) { r.Fail(at(30), "lost"); look(r, writable(29, 40)) }, "doubted: lost"},
+		{"nor one asked for at the same moment", 50, func(r *Record) { r.Fail(at(30), "lost"); look(r, writable(30, 40)) }, "doubted: lost"},
+		{"one asked for after it does", 50, func(r *Record) { r.Fail(at(30), "lost"); look(r, writable(31, 40)) }, "proven: "},
+		{"a loss told late, of before the proof, is no doubt", 50, func(r *Record) { look(r, writable(31, 40)); r.Fail(at(30), "lost") }, "proven: "},
 		{"a hint is doubt", 50, func(r *Record) { look(r, writable(10, 20)); r.Doubt(at(30), "25006") }, "doubted: 25006"},
 		{"the last rise of doubt counts", 50, func(r *Record) {
 			r.Doubt(at(10), "one")
@@ -95,10 +95,10 @@ func TestElectable(t *testing.T) {
 		{"not when it expired", 3010, func(r *Record) { r.Observe(at(20), ttl, writable(10, 20)) }, false},
 		{"in doubt by a hint", 30, func(r *Record) { r.Observe(at(20), ttl, writable(10, 20)); r.Doubt(at(25), "x") }, true},
 		{"in doubt by lateness", 30, func(r *Record) { r.Observe(at(20), ttl, writable(10, 20)); r.Late(at(25), ttl) }, true},
-		{"not after a loss", 30, func(r *Record) { r.Observe(at(20), ttl, writable(10, 20)); r.Lost(at(25), "x") }, false},
+		{"not after a loss", 30, func(r *Record) { r.Observe(at(20), ttl, writable(10, 20)); r.Fail(at(25), "x") }, false},
 		{"not after a failure", 30, func(r *Record) { r.Observe(at(20), ttl, writable(10, 20)); r.Fail(at(25), "x") }, false},
 		{"not when demoted", 30, func(r *Record) { r.Observe(at(20), ttl, writable(10, 20)); r.RefusedAfterLoss(at(25), "x") }, false},
-		{"after a loss, by a later answer", 40, func(r *Record) { r.Lost(at(25), "x"); r.Observe(at(35), ttl, writable(30, 35)) }, true},
+		{"after a loss, by a later answer", 40, func(r *Record) { r.Fail(at(25), "x"); r.Observe(at(35), ttl, writable(30, 35)) }, true},
 	} {
 		var r Record
 		c.do(&r)
@@ -127,7 +127,7 @@ func TestLateOncePerTTL(t *testing.T) {
 func TestFactsOfARecord(t *testing.T) {
 	var r Record
 	r.Observe(at(20), ttl, writable(10, 20))
-	r.Lost(at(30), "lost")
+	r.Fail(at(30), "lost")
 	r.RefusedAfterLoss(at(40), "refused")
 	r.RefusedAfterLoss(at(50), "refused again")
 	r.Doubt(at(60), "hint")
@@ -136,7 +136,6 @@ func TestFactsOfARecord(t *testing.T) {
 		{"demotion", fmt.Sprint(f.Why, " ", cause, " ", since.Equal(at(40)), f.At.Equal(at(50))), "refused again refused after a loss true true"},
 		{"doubt", r.Doubts().Why, "hint"},
 		{"failure", r.Failure().Why, "refused again"},
-		{"lost", fmt.Sprint(r.LostAt().Equal(at(30))), "true"},
 		{"heard", fmt.Sprint(r.Heard().Equal(at(20))), "true"},
 		{"evidence", fmt.Sprint(r.Evidence() == writable(10, 20), r.Last() == writable(10, 20)), "true true"},
 		{"text", r.String(), "last a writable on timeline 1, system identifier 1 (probe); evidence a writable on timeline 1, " +
@@ -162,7 +161,7 @@ func TestOrderDoesNotMatter(t *testing.T) {
 			ms := rnd.IntN(20) * 10
 			switch o := saw(Verdict(rnd.IntN(4)), ms, ms+rnd.IntN(5)*10); rnd.IntN(5) {
 			case 0:
-				facts = append(facts, fact{fmt.Sprint("lost ", ms), func(r *Record) { r.Lost(at(ms), "lost") }})
+				facts = append(facts, fact{fmt.Sprint("lost ", ms), func(r *Record) { r.Fail(at(ms), "lost") }})
 			case 1:
 				facts = append(facts, fact{fmt.Sprint("doubt ", ms), func(r *Record) { r.Doubt(at(ms), "doubt") }})
 			case 2:

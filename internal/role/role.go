@@ -21,7 +21,6 @@
 package role
 
 import (
-	"cmp"
 	"fmt"
 	"time"
 )
@@ -172,16 +171,6 @@ type Floor struct {
 	SystemID   uint64 // 0: not known
 	Generation uint64 // one higher after each FORGET
 	Timeline   uint32 // 0: none seen
-}
-
-// Merge is the higher of two floors: the later generation; within it, of two identifiers the known one, or else the
-// greater number, which no more than settles it the same way everywhere; and then the higher timeline. Whether a floor
-// with another identifier concerns a shard at all is not decided here.
-func (f Floor) Merge(g Floor) Floor {
-	if cmp.Or(cmp.Compare(f.Generation, g.Generation), cmp.Compare(f.SystemID, g.SystemID), cmp.Compare(f.Timeline, g.Timeline)) < 0 {
-		return g
-	}
-	return f
 }
 
 func (f Floor) String() string {

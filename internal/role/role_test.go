@@ -1,7 +1,6 @@
 package role
 
 import (
-	"math/rand/v2"
 	"testing"
 	"time"
 )
@@ -84,43 +83,5 @@ func TestSameServer(t *testing.T) {
 	}
 	if (Observation{}).SameServer(Observation{}) {
 		t.Error("two servers that do not say when they started are not known to be one")
-	}
-}
-
-func randomFloor(r *rand.Rand) Floor {
-	return Floor{uint64(r.IntN(3)), uint64(r.IntN(3)), uint32(r.IntN(4))}
-}
-
-// merges reports what is wrong with a merge that ought to be idempotent, commutative and associative.
-func merges[T comparable](t *testing.T, merge func(a, b T) T, random func(*rand.Rand) T) {
-	r := rand.New(rand.NewPCG(1, 2))
-	for range 20000 {
-		a, b, c := random(r), random(r), random(r)
-		switch {
-		case merge(a, a) != a:
-			t.Fatalf("not idempotent: %v", a)
-		case merge(a, b) != merge(b, a):
-			t.Fatalf("not commutative: %+v %+v", a, b)
-		case merge(merge(a, b), c) != merge(a, merge(b, c)):
-			t.Fatalf("not associative: %+v %+v %+v", a, b, c)
-		}
-	}
-}
-
-func TestMergesOfFloors(t *testing.T) { merges(t, Floor.Merge, randomFloor) }
-
-func TestFloorMerge(t *testing.T) {
-	for _, c := range []struct {
-		why        string
-		a, b, want Floor
-	}{
-		{"the higher timeline", Floor{1, 1, 3}, Floor{1, 1, 4}, Floor{1, 1, 4}},
-		{"the later generation, lower as it is", Floor{1, 1, 3}, Floor{1, 2, 1}, Floor{1, 2, 1}},
-		{"the later generation, forgotten as it is", Floor{1, 1, 3}, Floor{0, 2, 0}, Floor{0, 2, 0}},
-		{"a known identifier", Floor{0, 2, 0}, Floor{1, 2, 1}, Floor{1, 2, 1}},
-	} {
-		if got := c.a.Merge(c.b); got != c.want {
-			t.Errorf("%s: %v", c.why, got)
-		}
 	}
 }

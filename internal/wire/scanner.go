@@ -118,9 +118,6 @@ func (s *Scanner) check() error {
 // AtBoundary reports whether no message is begun: neither a partial header nor a partial body. False after an error.
 func (s *Scanner) AtBoundary() bool { return s.left == 0 && s.seen == 0 }
 
-// Remaining is the number of body bytes of the current message that are still to come; 0 while its header is partial.
-func (s *Scanner) Remaining() int { return int(s.left) }
-
 // Reset makes s stand at a boundary, for another stream.
 func (s *Scanner) Reset() { *s = Scanner{} }
 

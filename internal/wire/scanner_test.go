@@ -77,8 +77,8 @@ func collect(t *testing.T, s *Scanner, chunks ...[]byte) (messages []message, er
 			}
 			body = append(body, f.Body...)
 			inBody = !f.Last
-			if f.Last != (len(body) == f.Len) || f.Last != s.AtBoundary() || s.Remaining() != f.Len-len(body) {
-				t.Fatalf("%+v after %d bytes of body, boundary %v, remaining %d", f, len(body), s.AtBoundary(), s.Remaining())
+			if f.Last != (len(body) == f.Len) || f.Last != s.AtBoundary() || int(s.left) != f.Len-len(body) {
+				t.Fatalf("%+v after %d bytes of body, boundary %v, remaining %d", f, len(body), s.AtBoundary(), int(s.left))
 			}
 			if f.Last {
 				messages = append(messages, message{f.Type, string(body)})
@@ -168,7 +168,7 @@ func TestScannerRefuses(t *testing.T) {
 func TestScannerLargestMessage(t *testing.T) {
 	var s Scanner
 	f, n, err := s.Next([]byte("d\x7f\xff\xff\xffabc"))
-	if err != nil || n != 8 || f.Len != MaxMessage-4 || f.Last || s.Remaining() != MaxMessage-4-3 {
+	if err != nil || n != 8 || f.Len != MaxMessage-4 || f.Last || int(s.left) != MaxMessage-4-3 {
 		t.Errorf("%+v, %d, %v", f, n, err)
 	}
 }

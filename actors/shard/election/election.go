@@ -223,7 +223,7 @@ func (m *Machine) apply(ev Event) {
 		})
 	case Lost:
 		if !e.Expected {
-			m.on(e.Host, "loss", func(h *host) { h.rec.Lost(m.at(e.At), "a connection to it was lost") })
+			m.on(e.Host, "loss", func(h *host) { h.rec.Fail(m.at(e.At), "a connection to it was lost") })
 		}
 	case Refused:
 		m.on(e.Host, "refused connect", func(h *host) { m.refused(h, e) })
