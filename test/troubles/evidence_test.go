@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"fencepost/soak/rig/poll"
+	"fencepost/test/kit/fakedns"
 )
 
 // witness waits for the evidence that the trouble has taken effect.
@@ -76,7 +77,7 @@ func (r *run) witnessInServerLog(text string) {
 	r.witness("the server has logged "+text, func() bool { return strings.Contains(r.server.Log(), text) })
 }
 
-func (r *run) witnessQueries(s *nameServer) {
+func (r *run) witnessQueries(s *fakedns.Server) {
 	r.t.Helper()
-	r.witness("the name server has got a query", func() bool { return s.queries.Load() > 0 })
+	r.witness("the name server has got a query", func() bool { return s.Queries() > 0 })
 }

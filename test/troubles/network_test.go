@@ -3,13 +3,13 @@
 package troubles
 
 import (
-	"io"
 	"net"
 	"net/netip"
 	"sync/atomic"
 	"time"
 
 	"fencepost/soak/rig/relay"
+	"fencepost/test/kit/tcpproxy"
 )
 
 // postgresPort is the server's port at all addresses of its name.
@@ -23,59 +23,21 @@ func (r *run) route(ip netip.Addr) *relay.Relay {
 	return way
 }
 
-// nat forgets a connection that was quiet for too long, and tells neither end. It answers the pooler's next packet with a reset.
-type nat struct {
-	memory time.Duration
-	server string
-	resets atomic.Int64
-}
-
-// behindNAT puts a NAT between the pooler and its server.
-func (r *run) behindNAT(memory time.Duration) *nat {
-	n := &nat{memory: memory, server: r.server.Addr()}
-	listener, err := net.ListenTCP("tcp", net.TCPAddrFromAddrPort(netip.AddrPortFrom(r.ip(1), postgresPort)))
-	r.must(err)
-	r.t.Cleanup(func() { listener.Close() })
-	r.settings.server = listener.Addr().String()
-	go func() { // ends with the listener
-		for {
-			pooler, err := listener.AcceptTCP()
-			if err != nil {
-				return
-			}
-			go n.carry(pooler)
-		}
-	}()
-	return n
-}
-
-// carry ends with the pooler's connection.
-func (n *nat) carry(pooler *net.TCPConn) {
-	defer pooler.Close()
-	server, err := net.Dial("tcp", n.server)
-	if err != nil {
-		return
-	}
-	defer server.Close()
-	go func() {
-		_, _ = io.Copy(pooler, server)
-		pooler.Close()
-	}()
-	packet := make([]byte, 16<<10)
-	for {
+// behindNAT puts a NAT between the pooler and its server. It forgets a connection that was quiet for longer than memory, and answers
+// the pooler's next packet with a reset. It returns the count of those.
+func (r *run) behindNAT(memory time.Duration) *atomic.Int64 {
+	var resets atomic.Int64
+	addr := netip.AddrPortFrom(r.ip(1), postgresPort).String()
+	r.settings.server = tcpproxy.Listen(r.t, addr, tcpproxy.To(r.server.Addr(), func(pooler, server net.Conn) {
 		quietSince := time.Now()
-		size, err := pooler.Read(packet)
-		if err != nil {
-			return
-		}
-		if time.Since(quietSince) > n.memory {
-			n.resets.Add(1)
-			_ = pooler.SetLinger(0) // makes Close send a reset
-			pooler.Close()
-			return
-		}
-		if _, err := server.Write(packet[:size]); err != nil {
-			return
-		}
-	}
+		tcpproxy.NAT(pooler, server, true, func() bool {
+			if time.Since(quietSince) > memory {
+				resets.Add(1)
+				return true
+			}
+			quietSince = time.Now()
+			return false
+		})
+	}))
+	return &resets
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"fencepost/soak/rig/pgcluster"
+	"fencepost/test/kit/fakedns"
 )
 
 // table has all troubles. The rows start in this order, so those that wait longest come first.
@@ -18,12 +19,12 @@ var table = slices.Concat(network, names, servers, clocks, disks, logs, files, c
 
 var network = []trouble{
 	{name: "a NAT has forgotten the idle connections", pgbouncer: serves, play: func(r *run) {
-		nat := r.behindNAT(25 * time.Second)
+		resets := r.behindNAT(25 * time.Second)
 		r.startWell()
 		client := r.session()
 		r.pass(35 * time.Second)
 		r.servesSession(client)
-		r.witness("the NAT has reset a connection", func() bool { return nat.resets.Load() > 0 })
+		r.witness("the NAT has reset a connection", func() bool { return resets.Load() > 0 })
 	}},
 	{name: "the network to the server is down for a while", pgbouncer: serves, play: func(r *run) {
 		way := r.route(r.ip(1))
@@ -69,7 +70,7 @@ var names = []trouble{
 	{name: "the first name server is silent", pgbouncer: serves, play: func(r *run) {
 		dns := r.nameServers(2)
 		r.route(r.ip(1))
-		dns[1].answers(r.ip(1))
+		dns[1].Answers(r.ip(1).String())
 		r.start()
 		r.servesSoon()
 		r.witnessQueries(dns[0])
@@ -77,7 +78,7 @@ var names = []trouble{
 	{name: "the first address of a name drops packets", pgbouncer: serves, play: func(r *run) {
 		r.must(r.route(r.ip(1)).Cut())
 		r.route(r.ip(2))
-		r.nameServers(1)[0].answers(r.ip(1), r.ip(2))
+		r.nameServers(1)[0].Answers(r.ip(1).String(), r.ip(2).String())
 		r.set("server_connect_timeout", 5*time.Second)
 		r.set("server_login_retry", time.Second)
 		r.start()
@@ -85,7 +86,7 @@ var names = []trouble{
 	}},
 	{name: "the first address of a name refuses", pgbouncer: serves, play: func(r *run) {
 		r.route(r.ip(2))
-		r.nameServers(1)[0].answers(r.ip(1), r.ip(2))
+		r.nameServers(1)[0].Answers(r.ip(1).String(), r.ip(2).String())
 		r.set("server_login_retry", time.Second)
 		r.start()
 		r.servesSoon()
@@ -93,43 +94,43 @@ var names = []trouble{
 	{name: "DNS fails while the pool has connections", pgbouncer: serves, play: func(r *run) {
 		dns := r.nameServers(1)[0]
 		r.route(r.ip(1))
-		dns.answers(r.ip(1))
+		dns.Answers(r.ip(1).String())
 		r.set("dns_max_ttl", time.Second)
 		r.startWell()
-		dns.failsWith(serverFailure)
+		dns.Fails(fakedns.ServerFailure)
 		r.pass(5 * time.Second)
 		r.serves()
 	}},
 	{name: "DNS fails and the pool needs a connection within dns_max_ttl", pgbouncer: serves, play: func(r *run) {
 		dns := r.nameServers(1)[0]
 		way := r.route(r.ip(1))
-		dns.answers(r.ip(1))
+		dns.Answers(r.ip(1).String())
 		r.set("dns_max_ttl", time.Hour)
 		r.startWell()
-		dns.failsWith(serverFailure)
+		dns.Fails(fakedns.ServerFailure)
 		way.Reset()
 		r.servesSoon()
 	}},
 	{name: "the name does not exist yet at the start", pgbouncer: serves, play: func(r *run) {
 		dns := r.nameServers(1)[0]
 		r.route(r.ip(1))
-		dns.failsWith(noSuchName)
+		dns.Fails(fakedns.NoSuchName)
 		r.set("server_login_retry", time.Second)
 		r.start()
 		r.visitInVain()
 		r.witnessQueries(dns)
-		dns.answers(r.ip(1))
+		dns.Answers(r.ip(1).String())
 		r.servesSoon()
 	}},
 	{name: "the server moves to another address", pgbouncer: serves, play: func(r *run) {
 		dns := r.nameServers(1)[0]
 		old := r.route(r.ip(1))
 		r.route(r.ip(2))
-		dns.answers(r.ip(1))
+		dns.Answers(r.ip(1).String())
 		r.set("dns_max_ttl", time.Second)
 		r.set("server_login_retry", time.Second)
 		r.startWell()
-		dns.answers(r.ip(2))
+		dns.Answers(r.ip(2).String())
 		old.Lead("")
 		old.Reset()
 		r.servesSoon()
@@ -474,7 +475,7 @@ var certificates = []trouble{
 		r.issue("server", func(c *x509.Certificate) { c.DNSNames, c.IPAddresses = nil, nil })
 		r.serverWithTLS()
 		r.route(r.ip(1))
-		r.nameServers(1)[0].answers(r.ip(1))
+		r.nameServers(1)[0].Answers(r.ip(1).String())
 		r.set("server_tls_sslmode", "verify-full")
 		r.set("server_tls_ca_file", r.path("ca.crt"))
 		r.start()

@@ -11,6 +11,7 @@ import (
 	"fencepost/soak/rig/pgcluster"
 	"fencepost/soak/rig/testcert"
 	. "fencepost/test/e2e"
+	"fencepost/test/kit/tcpproxy"
 )
 
 // A name moves while the old server stays writable. Writes follow it where timelines cannot decide; another cluster needs FORGET, and the
@@ -53,11 +54,7 @@ func routeByName(t *testing.T, addr string, servers map[string]*pgcluster.Node) 
 	pair := testcert.New(t).Issue("localhost", nil)
 	cert, err := tls.LoadX509KeyPair(pair.Cert, pair.Key)
 	Must(t, err)
-	l, err := net.Listen("tcp", addr)
-	Must(t, err)
-	t.Cleanup(func() { l.Close() })
-	pass := func(nc net.Conn) {
-		defer nc.Close()
+	tcpproxy.Listen(t, addr, func(nc net.Conn) {
 		if _, err := io.ReadFull(nc, make([]byte, len(AskTLS))); err != nil {
 			return
 		}
@@ -66,18 +63,8 @@ func routeByName(t *testing.T, addr string, servers map[string]*pgcluster.Node) 
 		if client.Handshake() != nil || servers[client.ConnectionState().ServerName] == nil {
 			return
 		}
-		server, err := net.Dial("tcp", servers[client.ConnectionState().ServerName].Addr())
-		if err != nil {
-			return
-		}
-		go func() { _, _ = io.Copy(server, client); server.Close() }()
-		_, _ = io.Copy(client, server)
-	}
-	go func() {
-		for nc, err := l.Accept(); err == nil; nc, err = l.Accept() {
-			go pass(nc)
-		}
-	}()
+		tcpproxy.To(servers[client.ConnectionState().ServerName].Addr(), tcpproxy.Join)(client)
+	})
 }
 
 // Names at one address lead to different servers, in either order and with roles. Two names of one server stay one host.

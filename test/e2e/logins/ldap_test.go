@@ -16,6 +16,7 @@ import (
 	processes "fencepost/soak/rig/program"
 	"fencepost/soak/rig/testcert"
 	. "fencepost/test/e2e"
+	"fencepost/test/kit/tcpproxy"
 )
 
 // tree is a directory with the users of a test: uid=NAME,ou=people,dc=test with a password each, and cn=reader,dc=test, who may search.
@@ -42,22 +43,13 @@ func plant(t testing.TB, a *testcert.Authority, users map[string]string) *tree {
 	Must(t, err)
 	cfg := &tls.Config{Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12}
 	for _, port := range []*string{&d.plain, &d.tls} {
-		ln, err := net.Listen("tcp", "127.0.0.1:0")
-		Must(t, err)
-		t.Cleanup(func() { ln.Close() })
-		_, *port, _ = net.SplitHostPort(ln.Addr().String())
-		go func() {
-			for {
-				c, err := ln.Accept()
-				if err != nil {
-					return
-				}
-				if port == &d.tls {
-					c = tls.Server(c, cfg)
-				}
-				go d.serve(c, cfg)
+		addr := tcpproxy.Listen(t, tcpproxy.AnyPort, func(c net.Conn) {
+			if port == &d.tls {
+				c = tls.Server(c, cfg)
 			}
-		}()
+			d.serve(c, cfg)
+		})
+		_, *port, _ = net.SplitHostPort(addr)
 	}
 	return d
 }

@@ -17,6 +17,7 @@ import (
 
 	"fencepost/soak/rig/testcert"
 	. "fencepost/test/e2e"
+	"fencepost/test/kit/tcpproxy"
 )
 
 // lapse is a proxy that ends TLS with a certificate of its own before a server that speaks TLS.
@@ -24,35 +25,15 @@ func lapse(t testing.TB, server string, pair testcert.Pair) (addr string) {
 	t.Helper()
 	own, err := tls.LoadX509KeyPair(pair.Cert, pair.Key)
 	Must(t, err)
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	Must(t, err)
-	t.Cleanup(func() { ln.Close() })
-	serve := func(c net.Conn) {
-		defer c.Close()
-		up, err := net.Dial("tcp", server)
-		if err != nil {
-			return
-		}
-		defer up.Close()
+	return tcpproxy.Listen(t, tcpproxy.AnyPort, tcpproxy.To(server, func(c, up net.Conn) {
 		first := make([]byte, len(AskTLS)+1)
 		_, _ = io.ReadFull(c, first[1:]) // what fails here fails there
 		_, _ = up.Write(AskTLS)
 		_, _ = io.ReadFull(up, first[:1])
 		_, _ = c.Write(first[:1])
 		near, far := tls.Server(c, &tls.Config{Certificates: []tls.Certificate{own}}), tls.Client(up, &tls.Config{InsecureSkipVerify: true}) //nolint:gosec // a test's
-		go func() { _, _ = io.Copy(far, near); up.Close() }()
-		_, _ = io.Copy(near, far)
-	}
-	go func() {
-		for {
-			c, err := ln.Accept()
-			if err != nil {
-				return
-			}
-			go serve(c)
-		}
-	}()
-	return ln.Addr().String()
+		tcpproxy.Join(near, far)
+	}))
 }
 
 // Behind a proxy that ends TLS logins to the server need server_channel_binding = "disable".

@@ -9,6 +9,7 @@ import (
 	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/relay"
 	. "fencepost/test/e2e"
+	"fencepost/test/kit/fakedns"
 )
 
 const firstIP, secondIP = "127.0.1.1", "127.0.1.2"
@@ -16,7 +17,7 @@ const firstIP, secondIP = "127.0.1.1", "127.0.1.2"
 // named is a pooler that runs from a pgbouncer.ini, whose server has a name and two addresses.
 type named struct {
 	*Bouncer
-	dns           *NameServer
+	dns           *fakedns.Server
 	first, second *relay.Relay
 }
 
@@ -64,10 +65,10 @@ func TestAddressOfANameDropsPackets(t *testing.T) {
 // New server connections go to the last known addresses while DNS fails.
 func TestPoolGrowsWhileDNSFails(t *testing.T) {
 	t.Parallel()
-	for name, fail := range map[string]func(*NameServer){
-		"silence":      (*NameServer).FallsSilent,
-		"SERVFAIL":     func(s *NameServer) { s.Fails(ServerFailure) },
-		"no such name": func(s *NameServer) { s.Fails(NoSuchName) },
+	for name, fail := range map[string]func(*fakedns.Server){
+		"silence":      (*fakedns.Server).FallsSilent,
+		"SERVFAIL":     func(s *fakedns.Server) { s.Fails(fakedns.ServerFailure) },
+		"no such name": func(s *fakedns.Server) { s.Fails(fakedns.NoSuchName) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -84,10 +85,10 @@ func TestPoolGrowsWhileDNSFails(t *testing.T) {
 // The bare form of a short name never exists. That counts only if the search domain says the same.
 func TestShortNameWhileItsDomainFails(t *testing.T) {
 	t.Parallel()
-	for name, fail := range map[string]func(*NameServer){
-		"silence":  (*NameServer).FallsSilent,
-		"SERVFAIL": func(s *NameServer) { s.Fails(ServerFailure) },
-		"REFUSED":  func(s *NameServer) { s.Fails(QueryRefused) },
+	for name, fail := range map[string]func(*fakedns.Server){
+		"silence":  (*fakedns.Server).FallsSilent,
+		"SERVFAIL": func(s *fakedns.Server) { s.Fails(fakedns.ServerFailure) },
+		"REFUSED":  func(s *fakedns.Server) { s.Fails(fakedns.QueryRefused) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -102,7 +103,7 @@ func TestShortNameWhileItsDomainFails(t *testing.T) {
 				return true
 			})
 
-			n.dns.Fails(NoSuchName)
+			n.dns.Fails(fakedns.NoSuchName)
 			Await(t, "the last answer is dropped", func() bool {
 				console.Does(t, "RECONNECT")
 				Must(t, client.Send(Query("SELECT 1")))

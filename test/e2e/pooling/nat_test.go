@@ -2,7 +2,6 @@ package pooling
 
 import (
 	"fmt"
-	"io"
 	"net"
 	"strings"
 	"sync/atomic"
@@ -10,54 +9,22 @@ import (
 	"time"
 
 	. "fencepost/test/e2e"
+	"fencepost/test/kit/tcpproxy"
 )
 
 // nat stands between the pooler and its server. When it forgets its connections, it tells neither end.
 type nat struct {
-	addr, server string
-	resets       bool         // A packet of a forgotten connection gets a reset. Otherwise it is dropped.
-	generation   atomic.Int64 // Connections of earlier generations are forgotten.
+	addr       string
+	generation atomic.Int64 // Connections of earlier generations are forgotten.
 }
 
-func startNAT(t *testing.T, server string, resets bool) *nat {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	Must(t, err)
-	t.Cleanup(func() { listener.Close() })
-	n := &nat{addr: listener.Addr().String(), server: server, resets: resets}
-	go func() { // It ends with the listener.
-		for pooler, err := listener.Accept(); err == nil; pooler, err = listener.Accept() {
-			go n.carry(pooler.(*net.TCPConn))
-		}
-	}()
+func startNAT(t *testing.T, addr string, resets bool) *nat {
+	n := &nat{}
+	n.addr = tcpproxy.Listen(t, tcpproxy.AnyPort, tcpproxy.To(addr, func(pooler, server net.Conn) {
+		generation := n.generation.Load()
+		tcpproxy.NAT(pooler, server, resets, func() bool { return generation != n.generation.Load() })
+	}))
 	return n
-}
-
-// carry ends with the pooler's connection.
-func (n *nat) carry(pooler *net.TCPConn) {
-	defer pooler.Close()
-	generation := n.generation.Load()
-	server, err := net.Dial("tcp", n.server)
-	if err != nil {
-		return
-	}
-	defer server.Close()
-	go func() {
-		_, _ = io.Copy(pooler, server) // Either end may close.
-		pooler.Close()
-	}()
-	packet := make([]byte, 16<<10)
-	for {
-		size, err := pooler.Read(packet)
-		switch {
-		case err != nil:
-			return
-		case generation == n.generation.Load():
-			_, _ = server.Write(packet[:size]) // The copy above notices a failure.
-		case n.resets:
-			_ = pooler.SetLinger(0) // This makes Close send a reset.
-			return
-		}
-	}
 }
 
 // checkDelay is the server_check_delay of these tests.

@@ -14,6 +14,7 @@ import (
 
 	"fencepost/internal/wire"
 	. "fencepost/test/e2e"
+	"fencepost/test/kit/tcpproxy"
 )
 
 // dropPoint is where a commitRelay begins to drop the messages of a transaction.
@@ -63,29 +64,13 @@ type relayedConn struct {
 
 func startCommitRelay(t testing.TB, server string) *commitRelay {
 	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	Must(t, err)
-	t.Cleanup(func() { listener.Close() })
-	r := &commitRelay{addr: listener.Addr().String(), planned: map[string]dropPoint{}, marked: map[string]*relayedConn{}}
-	go func() { // ends with the listener
-		for {
-			client, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			go r.serve(client, server) // ends when the server closes its connection
-		}
-	}()
+	r := &commitRelay{planned: map[string]dropPoint{}, marked: map[string]*relayedConn{}}
+	r.addr = tcpproxy.Listen(t, tcpproxy.AnyPort, tcpproxy.To(server, r.serve))
 	return r
 }
 
-func (r *commitRelay) serve(client net.Conn, addr string) {
-	defer client.Close()
-	server, err := net.Dial("tcp", addr)
-	if err != nil {
-		return
-	}
-	defer server.Close()
+// serve ends when the server closes its connection.
+func (r *commitRelay) serve(client, server net.Conn) {
 	c := &relayedConn{client: client, server: server, statements: map[string]string{}, portals: map[string]string{}}
 	go r.carryRequests(c) // ends with the client's connection
 	carryMessages(server, client, func(message []byte) bool {
