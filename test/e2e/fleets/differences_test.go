@@ -12,9 +12,9 @@ import (
 	. "fencepost/test/e2e"
 )
 
-// withOverrides adds databases, and overrides that version 0.5 does not send.
-func withOverrides(t *testing.T, s product.Settings, databases int) {
-	for n := range databases {
+// withOverrides adds 700 databases, and overrides that version 0.5 does not send.
+func withOverrides(t *testing.T, s product.Settings) {
+	for n := range 700 {
 		Must(t, s.Add(fmt.Sprintf("[databases.tenant%03d]\nshard = 'main'\nquery_wait_timeout = '5s'", n)))
 	}
 	Must(t, s.Add("[users.reports]\nquery_timeout = '1m'"))
@@ -33,7 +33,7 @@ func differsOnlyIn(t *testing.T, m *fleet.Member, differences ...string) {
 func TestDifferencesAmongManyDatabases(t *testing.T) {
 	t.Parallel()
 	l := StartFleet(t, fleet.Config{Members: 2, Change: func(i int, s product.Settings) {
-		withOverrides(t, s, 700)
+		withOverrides(t, s)
 		if i == 1 {
 			Must(t, s.Add("[databases.tenant000]\ndbname = 'old'\n[databases.tenant699]\nresolve_commits = true\n[users.reports]\npool_mode = 'session'"))
 			shard := s["shards"]["main"].(product.Section)
@@ -47,15 +47,15 @@ func TestDifferencesAmongManyDatabases(t *testing.T) {
 	}
 }
 
-// The one difference shows that each side has read the other's settings.
+// The one difference shows that each side has read the other's settings. Version 0.5 sends the last databases first.
 func TestDifferencesBesideTheLastRelease(t *testing.T) {
 	t.Parallel()
 	released, _ := ReleasedProgram(t, fetch.LastRelease)
 	l := StartFleet(t, fleet.Config{Members: 2, Programs: []string{released}, Change: func(i int, s product.Settings) {
-		withOverrides(t, s, 3)
-		Must(t, s.Add(fmt.Sprintf("[databases.tenant000]\ndbname = 'copy%d'", i)))
+		withOverrides(t, s)
+		Must(t, s.Add(fmt.Sprintf("[databases.tenant699]\ndbname = 'copy%d'", i)))
 	}})
 	for _, m := range l.Members {
-		differsOnlyIn(t, m, "databases.tenant000.dbname")
+		differsOnlyIn(t, m, "databases.tenant699.dbname")
 	}
 }
