@@ -6,7 +6,6 @@ import (
 
 	"fencepost/actors/backend/prepared"
 	"fencepost/internal/conversation"
-	"fencepost/internal/eventloop"
 )
 
 // ID names the connection in the log and the console.
@@ -90,9 +89,3 @@ func (b *Backend) Queued() int {
 	}
 	return b.conn.Queued()
 }
-
-// Silence is how long the server has sent nothing, or 0 if that is unknown.
-func (b *Backend) Silence() time.Duration { return eventloop.Silence(b.conn) }
-
-// IsRetransmitting reports whether packets to or from the server are being lost.
-func (b *Backend) IsRetransmitting() bool { return eventloop.IsRetransmitting(b.conn) }

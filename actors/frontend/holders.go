@@ -41,10 +41,6 @@ type HolderRow struct {
 
 	Held, InState time.Duration
 	InTransaction time.Duration // 0 outside of one
-	// Silence is how long nothing has arrived of the answer to a slow statement. It is 0 while a slow client holds the answer back.
-	Silence time.Duration `json:",omitempty"`
-	// IsRetransmitting is set if TCP has to send a slow statement again.
-	IsRetransmitting bool `json:",omitempty"`
 
 	Host      string
 	ServerPID uint32
@@ -101,11 +97,6 @@ func (s *Sessions) holders() (rows []HolderRow) {
 			Remote: f.Conn.RemoteAddr(), State: s.holderState(f), Pins: f.session.Pins.String(), Session: f.session.InSessionMode,
 			Held: now.Sub(mono.Time(usage.Began)), Host: b.Host(), Query: usage.Query()}
 		r.InState = min(now.Sub(f.requested), r.Held)
-		awaitsAnswer := r.State == Active && !b.Conversation().Answered()
-		if awaitsAnswer && r.InState >= LongWait {
-			r.Silence = min(b.Silence(), r.InState)
-			r.IsRetransmitting = b.IsRetransmitting()
-		}
 		if !b.Conversation().Idle() {
 			r.InTransaction = min(now.Sub(f.txBegan), r.Held)
 		}

@@ -383,7 +383,7 @@ func (p *place) kinds() string {
 func (p *place) wantElected(host string) {
 	p.t.Helper()
 	if v := p.shard.View(); v.Elected != host {
-		p.t.Fatalf("elected %q, not %q: %s; %s", v.Elected, host, v.Why, v.Explanation)
+		p.t.Fatalf("elected %q, not %q: %s; %s", v.Elected, host, v.Why, v.Explanation.Tell(time.Now()))
 	}
 }
 

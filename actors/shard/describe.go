@@ -102,8 +102,7 @@ type HostRow struct {
 	MonitorCode  string
 	MonitorErr   string
 	MonitorCause monitor.Cause
-	Late         bool // its probe is overdue
-	Pace         Pace
+	Late         bool   // its probe is overdue
 	Reads        bool   // serves reads now
 	ReadsWhy     string // why not
 	BannedUntil  time.Time

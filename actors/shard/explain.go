@@ -52,23 +52,46 @@ func (e explainer) explain(now time.Time) role.Facts {
 	case !e.needed():
 		return nil
 	case v.Elected == "":
-		reasons := role.Facts{{Why: "no primary has been known since " + clock(v.Since)}}
+		reasons := role.Facts{{Why: "no primary has been known since " + clock(v.Since), IsRestated: true}}
 		if v.Floor.Timeline > v.Own || missing(v, e.election.Hosts(now)) {
 			reasons = append(reasons, role.Fact{Why: v.Claim.Why})
 		}
-		return append(append(reasons, e.election.Explain(now)...), role.Fact{Why: "the shard is " + e.health.State().String()})
+		return append(append(reasons, e.election.Explain(now)...), role.Fact{Why: "the shard is " + e.health.State().String(), IsRestated: true})
 	}
 	return append(role.Facts{{Why: fmt.Sprintf("failover since %s (%s)", clock(e.health.Since()), e.health.Reason())}}, e.election.Explain(now)...)
 }
 
+// HintTopic says what View.Hint is about, so that nobody has to read its words. It is "" for the topics that nobody tells apart.
+type HintTopic string
+
+// The topics.
+const (
+	HintOfHold          HintTopic = "hold"              // It offers ACCEPT for a server that is kept from the writes.
+	HintOfOthersPrimary HintTopic = "primary of others" // It offers FORGET for a later primary that another member has reported.
+)
+
 // hint is what an operator can do so that there is a primary again; "" if there is nothing but to wait.
-func (e explainer) hint(rows []election.HostRow) string {
-	foreign := slices.ContainsFunc(rows, func(r election.HostRow) bool { return r.Foreign && r.Last.Verdict == role.Writable })
-	v := e.election.View()
-	seat, otherCluster := e.election.FleetServesAnotherCluster()
-	floorHost := e.election.Record().Floor.Host
-	isFloorUnlisted := floorHost != "" && !foreign && !slices.ContainsFunc(rows, func(r election.HostRow) bool { return r.Host == floorHost })
-	switch behind := e.election.BehindFloor(); {
+func (e explainer) hint(rows []election.HostRow) (string, HintTopic) {
+	switch v := e.election.View(); {
+	case e.clusterHint() != "":
+		return e.clusterHint(), ""
+	case e.conflict && !e.election.Held().Contested():
+		return conflictHint(rows), ""
+	case e.election.Held().Candidate != "":
+		return e.holdHint(e.election.Held()), HintOfHold
+	case missing(v, rows):
+		return fmt.Sprintf("Another member sees timeline %d at a host that this member does not list. Add %s to hosts and RELOAD. "+
+			"If that server is gone for good, run FORGET %s on the admin console."+forgetWarning, v.Floor.Timeline, v.Claim.Host, e.shard), HintOfOthersPrimary
+	case e.election.BehindFloor() && v.Floor.Timeline > v.Own:
+		return fmt.Sprintf("Another member sees or saw a primary on a later timeline: check this member's network connection to %s. "+
+			"If that server is gone for good or was promoted by mistake, run FORGET %s on the admin console."+forgetWarning, v.Claim.Host, e.shard), HintOfOthersPrimary
+	}
+	return e.serverHint(rows), ""
+}
+
+// clusterHint is the hint for servers of different clusters.
+func (e explainer) clusterHint() string {
+	switch seat, otherCluster := e.election.FleetServesAnotherCluster(); {
 	case otherCluster:
 		return fmt.Sprintf("Member %s writes to %s, which belongs to another cluster than this member's servers. Give all members the same hosts "+
 			"and system_identifier, and RELOAD. If writes still wait then, run FORGET %s on the admin console.", seat.Member, seat.Host, e.shard)
@@ -83,16 +106,17 @@ func (e explainer) hint(rows []election.HostRow) string {
 			"Or take the wrong hosts out, RELOAD, and run FORGET " + e.shard + " on the admin console."
 	case e.election.Disagreement() != "":
 		return "Hosts of the shard belong to different clusters. Take the wrong ones out of hosts, or set system_identifier, and RELOAD."
-	case e.conflict && !e.election.Held().Contested():
-		return conflictHint(rows)
-	case e.election.Held().Candidate != "":
-		return e.holdHint(e.election.Held())
-	case missing(v, rows):
-		return fmt.Sprintf("Another member sees timeline %d at a host that this member does not list. Add %s to hosts and RELOAD. "+
-			"If that server is gone for good, run FORGET %s on the admin console."+forgetWarning, v.Floor.Timeline, v.Claim.Host, e.shard)
-	case behind && v.Floor.Timeline > v.Own:
-		return fmt.Sprintf("Another member sees or saw a primary on a later timeline: check this member's network connection to %s. "+
-			"If that server is gone for good or was promoted by mistake, run FORGET %s on the admin console."+forgetWarning, v.Claim.Host, e.shard)
+	}
+	return ""
+}
+
+// serverHint is the hint for a server that cannot be elected.
+func (e explainer) serverHint(rows []election.HostRow) string {
+	foreign := slices.ContainsFunc(rows, func(r election.HostRow) bool { return r.Foreign && r.Last.Verdict == role.Writable })
+	v := e.election.View()
+	floorHost := e.election.Record().Floor.Host
+	isFloorUnlisted := floorHost != "" && !foreign && !slices.ContainsFunc(rows, func(r election.HostRow) bool { return r.Host == floorHost })
+	switch behind := e.election.BehindFloor(); {
 	case behind && slices.ContainsFunc(rows, func(r election.HostRow) bool { return r.Last.NoTimelines && !r.Foreign && r.Objection != "" }):
 		return "A writable server was refused: another one was promoted after it, or it is a clone. If it is the right server, run FORGET " + e.shard + " on the admin console." + forgetWarning
 	case behind && foreign && e.fixedID:

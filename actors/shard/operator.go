@@ -69,7 +69,6 @@ func (a *decider) describe(now time.Time) Row {
 		if w := a.monitors.hosts[h.Host]; w != nil {
 			r.Monitor, r.MonitorCode, r.MonitorErr, r.Late = w.kind, w.code, w.err, w.late
 			r.MonitorCause = w.cause
-			r.Pace = w.probePace
 			if w.banned(now) {
 				r.BannedUntil = w.ban.until
 			}

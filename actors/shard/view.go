@@ -79,7 +79,8 @@ type View struct {
 	// that waits may find that one of them is it.
 	Candidates []string
 	// Hint is what an operator can do about it, "" if nothing but wait: FORGET where the floor stands in the way.
-	Hint string
+	Hint      string
+	HintTopic HintTopic
 	// FindsAnotherCluster says that there is no primary because the hosts lead to another cluster than before.
 	FindsAnotherCluster bool
 }

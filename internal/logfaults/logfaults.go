@@ -61,6 +61,9 @@ func Lacking(text string) Resource {
 	return ""
 }
 
+// LacksFiles reports whether an error's text says that the process or the system has no file descriptor left.
+func LacksFiles(text string) bool { return strings.Contains(text, syscall.EMFILE.Error()) }
+
 // Fault is the last occurrence of a log event. Its texts are safe to print on one line.
 type Fault struct {
 	At    time.Time

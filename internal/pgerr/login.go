@@ -113,8 +113,18 @@ func NoDatabaseUser(name string) *Error {
 
 // DatabaseDisabled is for a new client of a database that DISABLE closed. PgBouncer's text.
 func DatabaseDisabled(name string) *Error {
-	return &Error{bounced: true, Severity: SeverityFatal, Code: CannotConnectNow, Message: fmt.Sprintf("database %q is disabled", name),
+	return &Error{bounced: true, Severity: SeverityFatal, Code: CannotConnectNow, Message: fmt.Sprintf(disabledFormat, name),
 		Hint: "ENABLE on the console lets clients in again."}
+}
+
+const disabledFormat = "database %q is disabled"
+
+// DisabledDatabase returns the name in the message of DatabaseDisabled or AuthDatabaseDisabled, and "" for any other message.
+func DisabledDatabase(message string) (name string) {
+	if _, err := fmt.Sscanf(strings.TrimPrefix(message, "authentication "), disabledFormat, &name); err != nil {
+		return ""
+	}
+	return name
 }
 
 // NoServerPassword is for a login to a server that asks for more than is known of the user's password.

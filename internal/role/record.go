@@ -38,6 +38,8 @@ func (c Cause) String() string {
 type Fact struct {
 	At  time.Time // zero: never
 	Why string
+	// IsRestated is set in the explanation of a shard for what its own state or that of a host says too.
+	IsRestated bool `json:",omitempty"`
 }
 
 // stands reports whether the fact still holds in spite of a positive answer asked for at the time given.
@@ -115,7 +117,7 @@ func (r *Record) Demote(at time.Time, cause Cause, why string) {
 		r.since = at
 	}
 	if !at.Before(r.demotion.At) {
-		r.demotion, r.cause = Fact{at, why}, cause
+		r.demotion, r.cause = Fact{At: at, Why: why}, cause
 	}
 }
 
@@ -234,7 +236,7 @@ func (r *Record) String() string {
 
 func raise(f *Fact, at time.Time, why string) {
 	if !at.Before(f.At) {
-		*f = Fact{at, why}
+		*f = Fact{At: at, Why: why}
 	}
 }
 

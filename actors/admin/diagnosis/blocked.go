@@ -11,27 +11,33 @@ import (
 
 // This file finds the clients that have a server connection and wait on the server. They do so whether or not their pool is full.
 
-// blockedClients returns a Crowd whose holders are only such clients of a pool, or nil if it has none.
-func blockedClients(key lane.PoolKey, s *survey.Survey) *Crowd {
-	c := &Crowd{Pool: key}
+// blockedClients returns a Crowd for each pool that has such clients. They are its only holders.
+func blockedClients(s *survey.Survey) map[lane.PoolKey]*Crowd {
+	byPool := map[lane.PoolKey]*Crowd{}
+	var all []*Crowd
 	for i := range s.Holders {
-		if s.Holders[i].Pool == key && isBlocked(&s.Holders[i]) {
-			c.holders = append(c.holders, s.Holders[i])
+		if h := &s.Holders[i]; isBlocked(h) {
+			c := byPool[h.Pool]
+			if c == nil {
+				c = &Crowd{Pool: h.Pool}
+				byPool[h.Pool] = c
+				all = append(all, c)
+			}
+			c.holders = append(c.holders, *h)
 		}
 	}
-	if len(c.holders) == 0 {
-		return nil
+	for _, c := range all {
+		// Commits come first, because they keep their locks while they wait.
+		c.cause = unconfirmed
+		c.culprits = slices.DeleteFunc(slices.Clone(c.holders), func(h survey.Holder) bool { return !h.Wait.ForStandby })
+		if len(c.culprits) == 0 {
+			c.cause = locked
+			c.culprits = c.holders
+			c.findRoot()
+		}
+		c.noteServer(s)
 	}
-	// Commits come first, because they keep their locks while they wait.
-	c.cause = unconfirmed
-	c.culprits = slices.DeleteFunc(slices.Clone(c.holders), func(h survey.Holder) bool { return !h.Wait.ForStandby })
-	if len(c.culprits) == 0 {
-		c.cause = locked
-		c.culprits = c.holders
-		c.findRoot()
-	}
-	c.noteServer(s)
-	return c
+	return byPool
 }
 
 // isBlocked leaves out advisory locks, because applications wait for them on purpose, for example to elect a leader.
@@ -42,8 +48,12 @@ func isBlocked(h *survey.Holder) bool {
 	return h.Wait.ForStandby || h.Wait.Root != nil && !h.Wait.IsAdvisory
 }
 
-func (all *findings) addBlocked(shardName string, c *Crowd) {
-	f := all.add(ClientsWait, AboutHolders, shardName, c.Headline())
+func findBlocked(run *check, p *survey.Pool) {
+	c := run.blocked[p.Key]
+	if c == nil {
+		return
+	}
+	f := run.add(ClientsWait, AboutHolders, p.Spec.Shard, c.Headline())
 	f.clients = len(c.holders)
 	oldest := &c.culprits[0]
 	f.noteWaits(c)

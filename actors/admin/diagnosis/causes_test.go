@@ -1,20 +1,32 @@
 package diagnosis
 
 import (
+	"fmt"
 	"testing"
+	"time"
 
+	"fencepost/actors/admin/survey"
+	"fencepost/actors/shard"
+	"fencepost/actors/shard/health"
+	"fencepost/actors/shard/trail"
 	"fencepost/internal/logfaults"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/role"
+	"fencepost/internal/senterrors"
 )
 
 func TestLagComesBeforeTheWaitForAStandby(t *testing.T) {
 	t.Parallel()
-	var all findings
-	all.add(ClientsWait, AboutPools, "main", pgerr.NoStandby("main", "").Message).clients = 9
-	all.add(Degraded, AboutShards, "main", "far behind").stopsReads = true
-	all.blameStandbys()
-	all.sort()
-	has(t, all[0].Headline, "far behind")
+	standby := shard.HostRow{Lag: trail.Lag{Time: time.Hour}}
+	standby.Last = role.Observation{Verdict: role.InRecovery, Asked: time.Now()}
+	var log senterrors.Log
+	log.Add(senterrors.Recipient{User: "app", Shard: "main"}, pgerr.NoStandby("main", ""))
+	row := &shard.Row{View: shard.View{Elected: "db1:5432"}, State: health.Healthy, Hosts: []shard.HostRow{standby}}
+	f := Diagnose(&survey.Survey{At: time.Now(), Shards: shardsOf(row), Errors: log.Recent()}).Findings[0]
+	has(t, fmt.Sprint(f.Headline, f.Facts), "far behind", pgerr.NoStandby("main", "").Message)
+	if f.Urgency != ClientsWait {
+		t.Errorf("urgency %v", f.Urgency)
+	}
 }
 
 func TestOnlyErrorsOfTheMachineTravelFromTheLog(t *testing.T) {

@@ -8,17 +8,15 @@ import (
 	"fencepost/actors/admin/survey"
 )
 
-// explainClientLimits adds to the findings about refused clients who has used up the limit. It runs after checkErrors.
-func (all *findings) explainClientLimits(limits []survey.ClientLimit) {
-	for _, f := range *all {
-		at := slices.IndexFunc(limits, func(l survey.ClientLimit) bool { return f.example != nil && l.HasCaused(f.example) })
-		switch {
-		case at < 0:
-		case limits[at].Clients > 0:
-			f.explainClientLimit(&limits[at])
-		case limits[at].Name == survey.LimitOfFiles:
-			f.explainLackOfFiles(limits[at].Value)
-		}
+// explainClientLimits says who has used up the limit, if the finding is about clients that one refuses.
+func (f *Finding) explainClientLimits(limits []survey.ClientLimit) {
+	at := slices.IndexFunc(limits, func(l survey.ClientLimit) bool { return l.HasCaused(f.example) })
+	switch {
+	case at < 0:
+	case limits[at].Clients > 0:
+		f.explainClientLimit(&limits[at])
+	case limits[at].Name == survey.LimitOfFiles:
+		f.explainLackOfFiles(limits[at].Value)
 	}
 }
 
@@ -37,11 +35,9 @@ func (f *Finding) explainClientLimit(l *survey.ClientLimit) {
 	if g.Address.IsValid() {
 		f.Statements = append(f.Statements, fmt.Sprintf("One of these clients connects from %s.", g.Address))
 	}
-	f.lacksRoom = true
 	var state, step string
 	switch {
 	case 2*g.Clients <= l.Clients:
-		f.isOrdinaryLoad = true
 		return
 	case 2*g.Idle > g.Clients:
 		state = "idle"
@@ -54,7 +50,6 @@ func (f *Finding) explainClientLimit(l *survey.ClientLimit) {
 		state = "not logged in"
 		step = "Find the source of the unfinished logins with SHOW CLIENTS. A lower client_login_timeout closes them sooner."
 	case g.Clients == l.Clients: // The only application uses its connections, so the limit may well be too low.
-		f.isOrdinaryLoad = true
 		return
 	default:
 		state = "in use"

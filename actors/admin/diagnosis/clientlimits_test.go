@@ -12,7 +12,6 @@ import (
 func TestLimitOfFilesWithoutRoomForAnyClient(t *testing.T) {
 	t.Parallel()
 	f := &Finding{example: &senterrors.Entry{}, Steps: []string{pgerr.TooManyFiles().Hint}}
-	all := findings{f}
-	all.explainClientLimits([]survey.ClientLimit{{Name: survey.LimitOfFiles, Value: 64}})
+	f.explainClientLimits([]survey.ClientLimit{{Name: survey.LimitOfFiles, Value: 64}})
 	has(t, fmt.Sprint(f.Facts, f.Steps), "open files is 64", "LimitNOFILE", "!fewer connections")
 }

@@ -46,36 +46,25 @@ func failsLogin(h *shard.HostRow) bool {
 
 const noAnswer = "no answer in time"
 
-func (f *Finding) blameLoginOf(p *survey.Pool, loginError string) {
-	f.login = survey.Login{Shard: f.Shard, Database: p.Key.Database, User: p.Key.ServerUser}
-	f.loginError = loginError
-}
-
-// blameHost notes on findings that they may come from a failed login to this host.
-func blameHost(found findings, shardName string, h *shard.HostRow) {
-	if !failsLogin(h) {
-		return
-	}
-	for _, f := range found {
-		f.login = survey.Login{Shard: shardName, Host: cmp.Or(h.Name, string(h.Host))}
-		f.loginError = cmp.Or(h.MonitorErr, noAnswer)
+// compareHost is compareLogin for a finding that may come from a failed login of the monitor to this host.
+func (d shardDiagnosis) compareHost(f *Finding, h *shard.HostRow) {
+	if failsLogin(h) {
+		d.check.compareLogin(f, survey.Login{Shard: d.Name, Host: cmp.Or(h.Name, string(h.Host))}, cmp.Or(h.MonitorErr, noAnswer))
 	}
 }
 
-// blamePrimary is blameHost for the findings about a primary that works for other members. A hold, a pause and a second writer need
-// their own steps, whoever can log in.
-func blamePrimary(found findings, sh *survey.Shard, s *survey.Survey) {
-	r := sh.Row
-	if len(found) == 0 || needsDecision(r) {
-		return
+// comparePrimary is compareHost for a primary that works for other members. A hold, a pause and a second writer need their own steps,
+// whoever can log in.
+func (d shardDiagnosis) comparePrimary(f *Finding) {
+	at := slices.IndexFunc(d.Hosts, func(h shard.HostRow) bool { return h.Host == d.theirPrimary })
+	if at < 0 && d.theirPrimary != "" { // Its name may have no address here, or another one.
+		at = slices.IndexFunc(d.Hosts, func(h shard.HostRow) bool { return failsLogin(&h) })
 	}
-	_, primary := primaryOfOthers(s, sh)
-	at := slices.IndexFunc(r.Hosts, func(h shard.HostRow) bool { return h.Host == primary })
-	if at < 0 && primary != "" { // Its name may have no address here, or another one.
-		at = slices.IndexFunc(r.Hosts, func(h shard.HostRow) bool { return failsLogin(&h) })
+	if at >= 0 && !needsDecision(d.Row) {
+		d.compareHost(f, &d.Hosts[at])
 	}
-	if at >= 0 {
-		blameHost(found, sh.Name, &r.Hosts[at])
+	if h := d.troubledCandidate(); h != nil {
+		d.check.adviseOnSharedLimit(f, limitOfProbe(h))
 	}
 }
 
@@ -83,43 +72,38 @@ func needsDecision(r *shard.Row) bool {
 	return r.Held.Candidate != "" || withheldPrimary(r) != "" || len(Writers(r)) > 1
 }
 
-// compareLogins applies the trials to the findings about failed logins. It runs after all other checks.
-func (all *findings) compareLogins(s *survey.Survey, others []member) {
-	for _, f := range *all {
-		if f.refusesClients && len(others) > 0 && !slices.ContainsFunc(others, func(m member) bool { return m.has(f) }) {
-			f.noteSoleRefusal()
-		}
-		at := slices.IndexFunc(s.Shards, func(sh survey.Shard) bool { return sh.Name == f.login.Shard && sh.Row != nil })
-		if at < 0 {
-			continue
-		}
-		sh := &s.Shards[at]
-		if f.login.Database != "" {
-			f.login.Host = nameOfPrimary(sh.Row)
-		}
-		var trial survey.Trial
-		if i := slices.IndexFunc(s.Trials, func(t survey.Trial) bool { return t.Login == f.login }); i >= 0 {
-			trial = s.Trials[i]
-			f.loginError = cmp.Or(trial.Error, f.loginError)
-		}
-		// A member that has met the same trouble since the trial is no longer a witness.
-		working := slices.DeleteFunc(slices.Clone(trial.WorksAt), func(name string) bool {
-			return slices.ContainsFunc(others, func(m member) bool { return m.name == name && m.has(f) })
-		})
-		shortage := f.shortageOfSockets(s)
-		switch {
-		case trial.Fault == survey.FaultOfPassword:
-			f.noteUntriedPassword()
-		case len(working) > 0 && trial.Fault == survey.FaultOfTLS && differInTLSMode(s.Fleet):
-			f.fact("The login works from %s, but the members differ in server_tls_sslmode, so the certificate may not be checked there.", listNames(working))
-		case len(working) > 0:
-			f.blameMember(sh, trial.Fault, fmt.Sprintf("The same login was tried from %s, and works there.", listNames(working)))
-		case s.Fleet != nil && shortage != "":
-			f.blameMember(sh, shortage, "Its operating system refuses to open a connection.")
-		case len(trial.FailsAt) > 0 && f.login.Database == "": // For a pool, the others may merely lack a client's password.
-			f.fact("A new login fails from %s too, so the cause is not at this member alone. Connections that are already open can still work, "+
-				"so do not restart the other members.", listNames(trial.FailsAt))
-		}
+// compareLogin completes a finding about a failed login with what the other members have found when they tried it.
+func (c *check) compareLogin(f *Finding, login survey.Login, loginError string) {
+	r := c.rowOf(login.Shard)
+	if r == nil {
+		return
+	}
+	if login.Database != "" {
+		login.Host = nameOfPrimary(r)
+	}
+	f.login = login
+	var trial survey.Trial
+	if i := slices.IndexFunc(c.Trials, func(t survey.Trial) bool { return t.Login == login }); i >= 0 {
+		trial = c.Trials[i]
+		loginError = cmp.Or(trial.Error, loginError)
+	}
+	// A member that has met the same trouble since the trial is no longer a witness.
+	working := slices.DeleteFunc(slices.Clone(trial.WorksAt), func(name string) bool {
+		return slices.ContainsFunc(c.others, func(m member) bool { return m.name == name && m.has(f) })
+	})
+	shortage := c.shortageOfSockets(login, loginError)
+	switch {
+	case trial.Fault == survey.FaultOfPassword:
+		f.noteUntriedPassword()
+	case len(working) > 0 && trial.Fault == survey.FaultOfTLS && differInTLSMode(c.Fleet):
+		f.fact("The login works from %s, but the members differ in server_tls_sslmode, so the certificate may not be checked there.", listNames(working))
+	case len(working) > 0:
+		f.blameMember(r, trial.Fault, loginError, fmt.Sprintf("The same login was tried from %s, and works there.", listNames(working)))
+	case c.Fleet != nil && shortage != "":
+		f.blameMember(r, shortage, loginError, "Its operating system refuses to open a connection.")
+	case len(trial.FailsAt) > 0 && login.Database == "": // For a pool, the others may merely lack a client's password.
+		f.fact("A new login fails from %s too, so the cause is not at this member alone. Connections that are already open can still work, "+
+			"so do not restart the other members.", listNames(trial.FailsAt))
 	}
 }
 
@@ -154,14 +138,13 @@ func nameOfPrimary(r *shard.Row) string {
 }
 
 // blameMember replaces the steps, which were written for a server that fails everybody.
-func (f *Finding) blameMember(sh *survey.Shard, fault survey.LoginFault, proof string) {
-	host := cmp.Or(f.login.Host, sh.Row.View.Elected)
+func (f *Finding) blameMember(r *shard.Row, fault survey.LoginFault, loginError, proof string) {
+	host := cmp.Or(f.login.Host, r.View.Elected)
 	cause := localCauses[fault]
-	f.Headline = fmt.Sprintf("Logins to %s of shard %s fail for a reason at this member: %s", host, sh.Name, cause.name)
-	f.Facts = slices.DeleteFunc(f.Facts, func(fact string) bool { return fact == furthestAhead(sh.Row) })
+	f.Headline = fmt.Sprintf("Logins to %s of shard %s fail for a reason at this member: %s", host, f.Shard, cause.name)
 	f.Facts = slices.Insert(f.Facts, 0, "The cause is at this member, not at the server. "+proof)
-	if !strings.Contains(strings.Join(f.Facts, " "), f.loginError) {
-		f.Facts = slices.Insert(f.Facts, 1, "The error at this member: "+strings.TrimSuffix(prose.Printable(f.loginError), ".")+".")
+	if !strings.Contains(strings.Join(f.Facts, " "), loginError) {
+		f.Facts = slices.Insert(f.Facts, 1, "The error at this member: "+strings.TrimSuffix(prose.Printable(loginError), ".")+".")
 	}
 	f.Steps = []string{strings.ReplaceAll(cause.step, "{user}", f.userOfLogin()), "Promote nothing, and do not restart the server."}
 	if f.Urgency <= ClientsWait {
@@ -180,16 +163,6 @@ func (f *Finding) userOfLogin() string {
 		return "the shard's monitor_user"
 	}
 	return fmt.Sprintf("user %q", user)
-}
-
-// dropRepeats keeps the most urgent of the findings that compareLogins has traced to one cause. They must be sorted.
-func (all *findings) dropRepeats() {
-	isTold := map[string]bool{}
-	*all = slices.DeleteFunc(*all, func(f *Finding) bool {
-		isRepeat := f.localCause != "" && isTold[f.Headline]
-		isTold[f.Headline] = true
-		return isRepeat
-	})
 }
 
 // localCause is what can be wrong at one member alone. In step, {user} stands for the user whose login fails.

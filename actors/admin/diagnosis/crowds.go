@@ -157,15 +157,19 @@ type rootID struct {
 
 func identify(r *survey.LockRoot) rootID { return rootID{r.Host, r.Query, r.ServerPID} }
 
-// crowds are the pools whose clients have waited for long now.
-func crowds(s *survey.Survey) []*Crowd {
+// fullPools are the pools whose clients have waited for long now.
+func fullPools(s *survey.Survey) map[lane.PoolKey]*Crowd {
 	waits := map[lane.PoolKey]time.Duration{}
 	for _, p := range s.Pools {
 		if p.StallsClients() {
 			waits[p.Key] = max(p.Stall.Longest, 2*quick.Slow) // A holder does not count as slow in less than half of this.
 		}
 	}
-	return ExplainWaits(s, waits)
+	byPool := map[lane.PoolKey]*Crowd{}
+	for _, c := range ExplainWaits(s, waits) {
+		byPool[c.Pool] = c
+	}
+	return byPool
 }
 
 // ExplainWaits returns a Crowd for each pool whose holders are why its clients have waited for the given time.

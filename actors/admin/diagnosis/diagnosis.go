@@ -30,7 +30,7 @@ type Shard struct {
 // Diagnose returns the findings of this member together with those that the others have sent.
 func Diagnose(s *survey.Survey) *Diagnosis {
 	others := readOthers(s)
-	found := mergeFleet(s, checkMember(s, others), others)
+	found := mergeFleet(s, checkMember(s, others, rules), others)
 	found.dropQueueHeads()
 	var shards []Shard
 	for i := range s.Shards {
@@ -39,55 +39,6 @@ func Diagnose(s *survey.Survey) *Diagnosis {
 	}
 	slices.SortStableFunc(shards, func(a, b Shard) int { return found.rank(a.Name) - found.rank(b.Name) })
 	return &Diagnosis{Findings: found, Consoles: found.firstConsoles(s), Member: safetext.Line(ownName(s.Fleet)), Shards: shards}
-}
-
-// checkMember runs all checks of this member. Their order matters, because a later check may leave out what an earlier finding explains.
-func checkMember(s *survey.Survey, others []member) findings {
-	var found findings
-	found.checkProcess(s)
-	found.checkRefusedFiles(s)
-	found.checkStartObstacles(s)
-	found.checkNeedRestart(s)
-	found.checkFleet(s.Fleet, s.At)
-	if s.Fleet != nil {
-		found.checkJoining(s.Fleet)
-		found.checkAbsences(s.Fleet)
-		found.checkCrashes(s.Fleet, s.At)
-		found.checkSettings(s.Fleet, s.At)
-	}
-	full := crowds(s)
-	for i := range s.Shards {
-		shard := &s.Shards[i]
-		if shard.Row != nil && found.noteSwitchover(shard, s) {
-			continue
-		}
-		found.checkShard(shard, s)
-		found.checkPools(shard.Name, s, full)
-		found.blameSlowPrimary(shard)
-	}
-	found.noteMembers(s)
-	found.checkDrain(s)
-	found.checkLog(s)
-	found.checkErrors(s)
-	found.mergePauses()
-	for i := range s.Shards {
-		found.checkOutages(&s.Shards[i], s)
-	}
-	found.explainClientLimits(s.ClientLimits)
-	found.checkPaths(s, others)
-	found.checkStalls(s)
-	found.tellWritesIfCutOff(s.Shards)
-	found.compareLogins(s, others)
-	found.shareServerLimits(s.Fleet)
-	found.excuseStart(s)
-	found.excuseCachedNames(s.Fleet, s.At)
-	found.blameSettings(s.Fleet, others)
-	found.blameStandbys()
-	found.compareLoad(s, others)
-	found.blameRefusedReload(s)
-	found.sort()
-	found.dropRepeats()
-	return found
 }
 
 // Headline is that of the most urgent finding, or says that there is none.

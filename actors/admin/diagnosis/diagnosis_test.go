@@ -1,13 +1,14 @@
 package diagnosis
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"fencepost/actors/admin/ask"
 	"fencepost/actors/admin/survey"
-	"fencepost/actors/lane"
+	"fencepost/actors/frontend"
 	"fencepost/actors/shard"
 )
 
@@ -21,6 +22,16 @@ func has(t *testing.T, got string, want ...string) {
 	}
 }
 
+func shardsOf(row *shard.Row) []survey.Shard {
+	row.Name = "main"
+	return []survey.Shard{{Described: ask.Described{Name: row.Name, Row: row}}}
+}
+
+// foundBy runs one rule alone.
+func foundBy(s *survey.Survey, k kind) findings {
+	return checkMember(s, nil, slices.DeleteFunc(slices.Clone(rules), func(r rule) bool { return r.kind != k }))
+}
+
 func TestSlowPrimaryIsNamedBeforeTheHolders(t *testing.T) {
 	t.Parallel()
 	for took, isNamed := range map[time.Duration]bool{time.Millisecond: false, 400 * time.Millisecond: true} {
@@ -30,8 +41,9 @@ func TestSlowPrimaryIsNamedBeforeTheHolders(t *testing.T) {
 		primary.Last.Answered = primary.Last.Asked.Add(took)
 		row := &shard.Row{Hosts: []shard.HostRow{primary}}
 		row.View.Elected = "db1:5432"
-		all := findings{{Shard: "main", Facts: []string{"The pool is full."}, queue: lane.PoolKey{Database: "app"}, blamesPoolSize: true}}
-		all.blameSlowPrimary(&survey.Shard{Described: ask.Described{Name: "main", Row: row}})
+		held := survey.Holder{HolderRow: frontend.HolderRow{Pool: app}}
+		full := &survey.Pool{Key: app, Spec: &survey.PoolSpec{Shard: "main"}, Stall: survey.Stall{Clients: 1, Longest: time.Minute}}
+		all := foundBy(&survey.Survey{Shards: shardsOf(row), Pools: []*survey.Pool{full}, Holders: []survey.Holder{held}}, "full pool")
 		if first := all[0].Facts[0]; strings.HasPrefix(first, "The primary db1:5432 needed 400 ms") != isNamed {
 			t.Errorf("after a probe of %v: %s", took, first)
 		}

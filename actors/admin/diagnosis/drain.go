@@ -16,8 +16,8 @@ const (
 	calmDrainTimeout = time.Minute
 )
 
-// checkDrain says whom a shutdown waits for, and until when.
-func (all *findings) checkDrain(s *survey.Survey) {
+// findSlowDrain says whom a shutdown waits for, and until when.
+func findSlowDrain(s *check) {
 	d := s.Drain
 	if d == nil {
 		return
@@ -25,9 +25,9 @@ func (all *findings) checkDrain(s *survey.Survey) {
 	c := &d.Oldest
 	who := nameClients(survey.ClientGroup{Application: c.ApplicationName, User: c.User})
 	waited := s.At.Sub(d.Since)
-	f := all.add(Planned, AboutHolders, "", "The shutdown waits for a client of "+who)
+	f := s.add(Planned, AboutHolders, "", "The shutdown waits for a client of "+who)
 	f.fact("It has waited for %s, with %s left.", prose.Duration(waited), prose.Count(d.Clients, "client"))
-	holder := holderOf(c.ID, s)
+	holder := holderOf(c.ID, s.Survey)
 	f.fact("Client %d (database %.63q, user %.63q) is %s.", c.ID, c.Database, c.User, cmp.Or(string(holder.State), c.State))
 	if c.Pinned != "" {
 		f.fact("It keeps its server connection because of %s.", pinInWords.Replace(c.Pinned))

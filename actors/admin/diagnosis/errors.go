@@ -12,6 +12,7 @@ import (
 	"fencepost/actors/admin/survey"
 	"fencepost/actors/lane"
 	"fencepost/actors/shard"
+	"fencepost/actors/shard/story"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/senterrors"
 )
@@ -23,8 +24,6 @@ const (
 	errorLasts = survey.ErrorLasts
 	// leastRoutineErrors is how often a routine error must occur to be reported. One mistyped password can cause two.
 	leastRoutineErrors = 3
-	// maxErrorKinds bounds the kinds of failures that are reported, and those of routine errors.
-	maxErrorKinds = 5
 )
 
 // errorSeries is the errors of one kind on one shard, or of one kind before clients had a pool.
@@ -32,8 +31,8 @@ type errorSeries struct {
 	entries []senterrors.Entry // the oldest first
 	// current counts those of them whose cause is taken to persist.
 	current int
-	// cause is the finding that says why these clients waited in vain, if there is one.
-	cause *Finding
+	// pool is set if these errors are kept apart from those of other pools.
+	pool lane.PoolKey
 	// total also counts the errors that have no entry. isPartial is set if there may have been more.
 	total     int
 	isPartial bool
@@ -41,37 +40,21 @@ type errorSeries struct {
 	endedWithElection bool
 }
 
-// checkErrors adds a finding for each of the commonest errors. It runs after the checks of shards and pools.
-func (all *findings) checkErrors(surveyed *survey.Survey) {
-	recent := withoutPlannedEnds(surveyed)
-	now := surveyed.At
-	elected := map[string]time.Time{}
-	for _, s := range surveyed.Shards {
-		elected[s.Name] = lastElection(&s)
-	}
-	failures := groupErrors(recent.Failures, &recent, all.findCause, elected, now)
-	for _, s := range failures[:min(len(failures), maxErrorKinds)] {
-		switch {
-		case s.cause != nil:
-			s.cause.clients += s.current
-			s.cause.fact("%s It says: %s.", s.howOften(now), s.example().Message)
-		case s.current > 0:
-			all.addErrors(ClientsWait, s, surveyed)
-		default:
-			all.addErrors(Past, s, surveyed)
+func findFailures(c *check) {
+	for _, s := range c.groupErrors(c.Errors.Failures) {
+		if s.current > 0 {
+			c.addErrors(ClientsWait, s)
+		} else {
+			c.addErrors(Past, s)
 		}
 	}
-	routine := groupErrors(recent.Routine, &recent, all.findEvent, elected, now)
-	for _, s := range routine {
-		if s.cause != nil && endsWait(s.example()) {
-			s.cause.fact("Statements were cancelled or timed out. %s", s.howOften(now))
+}
+
+func findRoutineErrors(c *check) {
+	for _, s := range c.groupErrors(withoutPlannedEnds(c.Survey)) {
+		if s.current > 0 && s.total >= leastRoutineErrors {
+			c.addErrors(RepeatedErrors, s)
 		}
-	}
-	routine = slices.DeleteFunc(routine, func(s *errorSeries) bool {
-		return s.cause != nil || s.current == 0 || s.total < leastRoutineErrors
-	})
-	for _, s := range routine[:min(len(routine), maxErrorKinds)] {
-		all.addErrors(RepeatedErrors, s, surveyed)
 	}
 }
 
@@ -89,135 +72,137 @@ func lastElection(s *survey.Shard) time.Time {
 	return time.Time{}
 }
 
-// findCause returns the finding that says why the recipient's shard or pool keeps its clients waiting, or that the process stops.
-// It returns nil if there is none.
-func (all *findings) findCause(e *senterrors.Entry) *Finding {
-	pool := lane.PoolKey{Database: e.Database, ServerUser: e.ServerUser}
-	for _, f := range *all {
-		isOfItsShard := e.Shard != "" && f.Shard == e.Shard
-		keepsWaiting := isOfItsShard && (f.stopsShard || f.queue == pool)
-		sendsAway := f.Urgency == LostRoute && e.Message == pgerr.PrimaryElsewhere(f.Shard, "").Message
-		if keepsWaiting || sendsAway {
-			return f
-		}
-	}
-	return all.findEvent(e)
-}
-
 // endsWait reports whether an error is that of a cancel request, statement_timeout or lock_timeout.
 func endsWait(e *senterrors.Entry) bool {
 	return e.Shard != "" && (e.Code == pgerr.QueryCanceled || e.Code == pgerr.LockNotAvailable)
 }
 
-// findEvent returns the finding about the shutdown, the long wait or the failover that has caused an error, or nil.
-func (all *findings) findEvent(e *senterrors.Entry) *Finding {
-	tellsOfShutdown := e.Message == pgerr.Shutdown().Message || e.Message == pgerr.ShutdownLogin().Message
-	for _, f := range *all {
-		hasWaited := endsWait(e) && f.slowPool == lane.PoolKey{Database: e.Database, ServerUser: e.ServerUser}
-		if hasWaited || f.isShutdown && tellsOfShutdown {
-			return f
-		}
-	}
-	return all.findFailover(e)
+// likeness is equal for the errors of a series. Errors that may have a cause of their own are kept apart, so that it hides no others.
+type likeness struct {
+	shard, kind  string
+	troubledPool lane.PoolKey
+	inFailover   bool
 }
 
-// groupErrors returns the commonest series first. elected has the last election of each shard.
-func groupErrors(entries []senterrors.Entry, recent *senterrors.Recent, findCause func(*senterrors.Entry) *Finding, elected map[string]time.Time, now time.Time) []*errorSeries {
-	type likeness struct {
-		shard, kind string
-		cause       *Finding
+// groupErrors returns the commonest series first.
+func (c *check) groupErrors(entries []senterrors.Entry) []*errorSeries {
+	elected := map[string]time.Time{}
+	moves := map[string]*story.Story{}
+	for _, s := range c.Shards {
+		elected[s.Name] = lastElection(&s)
+		moves[s.Name] = lastMove(s.Stories)
+	}
+	troubled := c.troubledPools()
+	likenessOf := func(e *senterrors.Entry) likeness {
+		key := likeness{shard: e.Shard, kind: e.Kind, inFailover: happenedIn(moves[e.Shard], e)}
+		if pool := (lane.PoolKey{Database: e.Database, ServerUser: e.ServerUser}); troubled[pool] {
+			key.troubledPool = pool
+		}
+		return key
 	}
 	byLikeness := map[likeness]*errorSeries{}
 	var all []*errorSeries
 	for i := range entries {
 		e := &entries[i]
-		key := likeness{e.Shard, e.Kind, findCause(e)}
+		key := likenessOf(e)
 		s := byLikeness[key]
 		if s == nil {
-			s = &errorSeries{cause: key.cause, isPartial: recent.IsPartial}
+			s = &errorSeries{pool: key.troubledPool, isPartial: c.Errors.IsPartial}
 			byLikeness[key] = s
 			all = append(all, s)
 		}
 		s.entries = append(s.entries, *e)
 		s.endedWithElection = e.At.Before(elected[e.Shard])
-		if now.Sub(e.At) < errorLasts && !s.endedWithElection {
+		if c.At.Sub(e.At) < errorLasts && !s.endedWithElection {
 			s.current++
 		}
 	}
 	for _, s := range all {
-		s.count(recent.Totals, findCause)
+		s.count(c.Errors.Totals, likenessOf)
 	}
 	slices.SortStableFunc(all, func(a, b *errorSeries) int { return cmp.Or(b.current-a.current, b.total-a.total) })
 	return all
 }
 
 // count adds up the totals of all pools whose errors belong to the series.
-func (s *errorSeries) count(totals []senterrors.Total, findCause func(*senterrors.Entry) *Finding) {
+func (s *errorSeries) count(totals []senterrors.Total, likenessOf func(*senterrors.Entry) likeness) {
 	like := s.entries[0]
+	key := likenessOf(&like)
 	for _, t := range totals {
 		like.Database, like.ServerUser = t.Database, t.ServerUser
-		if t.Shard == like.Shard && t.Kind == like.Kind && findCause(&like) == s.cause {
+		if t.Shard == like.Shard && t.Kind == like.Kind && likenessOf(&like) == key {
 			s.total += t.Count
 		}
 	}
 	s.total = max(s.total, len(s.entries)) // The totals lack a fraction of the oldest second.
 }
 
-func (all *findings) addErrors(urgency Urgency, s *errorSeries, surveyed *survey.Survey) {
+func (c *check) addErrors(urgency Urgency, s *errorSeries) {
 	e := s.example()
 	verb := "get an error"
 	if urgency == Past {
 		verb = "got an error in the last minute"
 	}
-	f := all.add(urgency, AboutPools, e.Shard, fmt.Sprintf("%s %s: %s", s.recipients(), verb, strings.TrimSuffix(e.Message, ".")))
+	f := c.add(urgency, AboutPools, e.Shard, fmt.Sprintf("%s %s: %s", s.recipients(), verb, strings.TrimSuffix(e.Message, ".")))
 	f.clients = s.current
-	f.isOfErrors = true
+	f.pools = []lane.PoolKey{s.pool}
 	f.example = e
-	f.Kind = "error " + e.Kind + e.Condition
+	f.errorMessage = e.Message
+	f.key = "error " + e.Kind + e.Condition
 	if e.MayQuoteData {
-		f.Kind = "error " + e.Code
+		f.key = "error " + e.Code
 	}
 	if e.Condition != "" {
 		f.Headline += " (" + e.Condition + ")"
 	}
-	if urgency != Past && e.Shard != "" && pgerr.MayBeFailedLogin(e.Code) {
-		f.login = survey.Login{Shard: e.Shard, Database: e.Database, User: e.User}
-		f.loginError = e.Message
+	f.fact("%s", s.howOften(c.At))
+	f.gist = s.howOften(c.At) + " It says: " + e.Message + "."
+	if urgency == RepeatedErrors && endsWait(e) {
+		f.gist = "Statements were cancelled or timed out. " + s.howOften(c.At)
 	}
-	if e.Shard != "" {
-		f.limit = pgerr.LimitReached(e.Code, e.Message)
-	}
-	f.refusesClients = refusesClient(e)
-	f.suspects = suspectsOfError(e)
-	f.fact("%s", s.howOften(surveyed.At))
-	f.tellOrigins(s, surveyed)
+	f.tellOrigins(s, c.Survey)
 	if e.FullText != "" {
 		f.Statements = []string{"The whole error: " + e.FullText}
 	}
-	switch {
-	case s.endedWithElection: // The hint was written for a shard without this primary, and may advise a promotion.
-		f.step("Fencepost has found the shard's primary since. Check that the application has recovered.")
-	case disabledDatabase(e) != "":
-		f.step("Find out who ran DISABLE, because maintenance may be under way. When it is over, run ENABLE %s; on this process's admin console.",
-			shard.InCommand(disabledDatabase(e)))
-	case e.Remedy != "":
-		f.step("%s", e.Remedy)
-		if e.Advice != "" && e.Advice != e.Remedy {
-			f.step("%s", e.Advice)
-		}
-		return // The facts name the clients, and Fencepost does not log a server's errors.
-	case e.Advice != "":
-		f.step("%s", e.Advice)
+	f.Steps = s.steps(e)
+	f.explainClientLimits(c.ClientLimits)
+	if refusesClient(e) {
+		c.explainRefusal(f)
 	}
-	f.step(`To find the clients, search Fencepost's log for "error sent to client" (log_pooler_errors), or the application's log for the error.`)
+	if e.Shard == "" {
+		return
+	}
+	if urgency != Past && pgerr.MayBeFailedLogin(e.Code) {
+		c.compareLogin(f, survey.Login{Shard: e.Shard, Database: e.Database, User: e.User}, e.Message)
+	}
+	c.adviseOnServerLimit(f, pgerr.LimitReached(e.Code, e.Message))
 }
 
-// disabledDatabase returns "" for any other error. The database can be that of auth_query, and not the client's own.
-func disabledDatabase(e *senterrors.Entry) (name string) {
-	if _, err := fmt.Sscanf(strings.TrimPrefix(e.Message, "authentication "), "database %q is disabled", &name); err != nil {
-		return ""
+func (s *errorSeries) steps(e *senterrors.Entry) []string {
+	const findClients = `To find the clients, search Fencepost's log for "error sent to client" (log_pooler_errors), or the application's log for the error.`
+	switch disabled := pgerr.DisabledDatabase(e.Message); {
+	case s.endedWithElection: // The hint was written for a shard without this primary, and may advise a promotion.
+		return []string{"Fencepost has found the shard's primary since. Check that the application has recovered.", findClients}
+	case disabled != "":
+		return []string{"Find out who ran DISABLE, because maintenance may be under way. When it is over, run ENABLE " +
+			shard.InCommand(disabled) + "; on this process's admin console.", findClients}
+	case e.Remedy != "": // The facts name the clients, and Fencepost does not log a server's errors.
+		return slices.Compact([]string{e.Remedy, cmp.Or(e.Advice, e.Remedy)})
+	case e.Advice != "":
+		return []string{e.Advice, findClients}
 	}
-	return name
+	return []string{findClients}
+}
+
+// explainRefusal says why this member may refuse a login that is right.
+func (c *check) explainRefusal(f *Finding) {
+	if len(c.others) > 0 && !slices.ContainsFunc(c.others, func(m member) bool { return m.has(f) }) {
+		f.noteSoleRefusal()
+	}
+	if len(c.RefusedFiles) > 0 { // That can be a coincidence, so it does not hide the refusals.
+		step := "A reload was refused, so a new user or password is not in force. " + strings.Join(stepsAfterRefusal(c.RefusedFiles), " ")
+		f.Steps = slices.Insert(f.Steps, 0, step)
+	}
 }
 
 // refusesClient reports whether Fencepost itself has refused a login.

@@ -2,7 +2,6 @@ package diagnosis
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -84,8 +83,7 @@ func (e *explanation) primary() {
 	case v.Elected == "":
 		e.say("There has been no primary for %s. Reason: %s.", prose.Duration(e.now.Sub(v.Since)), whyNoPrimary(e.Row))
 		for _, f := range v.Explanation {
-			if !slices.ContainsFunc(e.Hosts, func(h shard.HostRow) bool { return strings.HasPrefix(f.Why, string(h.Host)+": ") }) &&
-				!strings.HasPrefix(f.Why, "no primary has been known") && !strings.HasPrefix(f.Why, "the shard is ") { // said elsewhere
+			if !f.IsRestated {
 				e.say("Also: %s.", f.Why)
 			}
 		}

@@ -15,40 +15,40 @@ import (
 // aftermath is how long after an election errors still count as the failover's. Sessions on the old primary are ended in that time.
 const aftermath = 2 * time.Second
 
-// failover reports the last failover while its old primary is missing, or while the errors that it has caused are remembered.
-// It returns the old primary if it has said that this is missing.
-func (d shardDiagnosis) failover(stories []story.Story) role.Host {
-	last := lastMove(stories)
+// findFailover reports the last failover while its old primary is missing, or while the errors that it has caused are remembered.
+func findFailover(d shardDiagnosis) {
+	last := lastMove(d.stories)
 	if last == nil || last.To.Host != d.View.Elected {
-		return ""
+		return
 	}
 	old := d.Host(role.Host(last.From.Host))
 	if d.isAliasOfPrimary(&old) {
-		return "" // Only the address has changed.
+		return // Only the address has changed.
 	}
 	if slices.ContainsFunc(d.LostCommits, func(l lost.Failover) bool { return l.From == old.Host }) {
-		return "" // That finding tells of the failover, and its steps must come first.
+		return // That finding tells of the failover, and its steps must come first.
 	}
 	isSilent := (IsSilent(&old) || old.Late) && !refusesProbe(&old)
 	isMissing := isSilent && old.Last.Verdict.OutOfRecovery()
-	hasCausedErrors := slices.ContainsFunc(d.survey.Errors.Failures, func(e senterrors.Entry) bool { return happenedIn(last, &e) })
+	hasCausedErrors := slices.ContainsFunc(d.check.Errors.Failures, func(e senterrors.Entry) bool { return happenedIn(last, &e) })
 	if !isMissing && !hasCausedErrors {
-		return ""
+		return
 	}
-	if !hasCausedErrors && d.noteSwitchedOver(last) {
-		return old.Host
+	if !hasCausedErrors && last.WasPlanned && d.now.Sub(last.Elected) < oldPrimaryReturnsIn {
+		d.noteSwitchedOver(last)
+		return
 	}
 	f := d.add(Past, "has failed over to "+last.To.Host)
-	f.failover = last
+	f.during = last
 	f.fact("%s at %s. %s", prose.Title(*last), prose.UTC(last.Elected), prose.Summary(*last))
 	if !isMissing {
 		f.step("Check that the application has recovered.")
-		return ""
+		return
 	}
 	f.Urgency = Degraded
+	f.names = []string{last.From.Host}
 	f.Headline += fmt.Sprintf(", and the old primary %s does not answer", old.Host)
 	d.adviseOnSilentHost(f, &old)
-	return old.Host
 }
 
 // lastMove returns the last story in which writes went to another host, or nil.
@@ -56,16 +56,6 @@ func lastMove(stories []story.Story) *story.Story {
 	for i := range slices.Backward(stories) {
 		if s := &stories[i]; s.To.Host != "" && s.To.Host != s.From.Host {
 			return s
-		}
-	}
-	return nil
-}
-
-// findFailover returns the finding about the failover during which an error was sent, or nil.
-func (all *findings) findFailover(e *senterrors.Entry) *Finding {
-	for _, f := range *all {
-		if happenedIn(f.failover, e) {
-			return f
 		}
 	}
 	return nil

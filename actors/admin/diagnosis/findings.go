@@ -14,9 +14,6 @@ import (
 // Finding is one thing that is wrong, and what to do about it. The status page, its plain text and SHOW EXPLANATIONS all begin
 // with the same findings. See docs/dev/decisions/0077-findings-and-lost-commits.md.
 type Finding struct {
-	// Kind is equal for the same finding at several members, although their figures differ. It begins as the headline, so a check
-	// must set it if that has a count or a duration.
-	Kind string
 	// Members are those that have the finding, and that the headline names. It is empty without a fleet, and for what concerns all of it.
 	Members []string
 	Urgency Urgency
@@ -32,49 +29,34 @@ type Finding struct {
 	// Steps are in the order in which to take them. A step that can destroy data comes after the one that saves it.
 	Steps []string
 
-	// clients counts those that wait for this reason, and their recent errors. It orders the findings of one urgency.
+	kind kind
+	// key is equal for the same finding at several members, although their figures differ. It begins as the headline, so a rule
+	// must set it if that has a count or a duration.
+	key string
+	// clients counts those that wait for this reason, or their recent errors. It orders the findings of one urgency.
 	clients int
-	// stopsShard is set if this is why all clients of the shard wait, and queue if it is why those of one pool do.
-	stopsShard bool
-	queue      lane.PoolKey
-	// blamesPoolSize is set if nothing was found against the holders of that pool.
-	blamesPoolSize bool
-	// lacksRoom is set if a pool or a limit of this member is used up, and isOrdinaryLoad if no client is at fault for that.
-	lacksRoom, isOrdinaryLoad bool
-	// isPause is set if the database of that pool is paused.
-	isPause bool
-	// stopsReads is set if this is why a standby gets no reads.
-	stopsReads bool
-	// failover is set if the finding is about one. It explains the errors of that time.
-	failover *story.Story
-	// isShutdown is set if this is why clients are told to connect elsewhere.
-	isShutdown bool
 	// isSeenByAll is set if every member finds this by itself, so that it need not travel.
 	isSeenByAll bool
-	// isOfErrors is set if it only reports the errors that clients have got.
-	isOfErrors bool
-	// example is one of those errors.
-	example *senterrors.Entry
-	// refusesClients is set if those errors are Fencepost's own refusals of logins.
-	refusesClients bool
-	// login is the one whose failure, with loginError, may be the cause. localCause is set once it is known to work at other members.
+
+	// These say what the finding concerns, for the table explains. names are hosts, members or shards.
+	names  []string
+	pools  []lane.PoolKey
+	during *story.Story
+	// errorMessage is that of the error which the clients get or wait with. example is one such error, if they have got it.
+	errorMessage string
+	example      *senterrors.Entry
+	// gist is what a cause that hides this finding says of it. It may be empty.
+	gist string
+
+	// login is the one whose failure may be the cause. localCause is set if it is known to work at other members.
 	login      survey.Login
-	loginError string
 	localCause string
-	// suspects are the settings that can cause this, the likeliest first.
-	suspects []suspect
-	// difference is set if the cause is a setting in which this member differs from others. It has their values.
-	difference string
-	// limit is the limit on connections that keeps the clients from a server, if there is one.
-	limit string
-	// limitsProbe is set if that limit keeps out the monitor.
-	limitsProbe bool
-	// slowPool is the pool whose statements wait on the server or fill it, so that clients cancel them.
-	slowPool lane.PoolKey
 	// queueHead is the server process at the head of a lock queue. soleWaiter is the one that waits for a lock, if there is only one.
 	queueHead, soleWaiter string
-	// consoles say how to reach the members on which the steps run.
-	consoles []string
+	// consoleAt is the member on whose console the steps run, if that may be another one than that with the finding.
+	consoleAt string
+	// console says how to reach that console. It is empty for this process's own.
+	console string
 }
 
 // Urgency orders findings. The lowest value comes first. The values travel between members, so released ones must stay.
@@ -145,7 +127,7 @@ type findings []*Finding
 
 // add appends a finding, to which the caller adds facts and steps.
 func (all *findings) add(urgency Urgency, subject Subject, shard, headline string) *Finding {
-	f := &Finding{Kind: headline, Urgency: urgency, Subject: subject, Shard: shard, Headline: headline}
+	f := &Finding{key: headline, Urgency: urgency, Subject: subject, Shard: shard, Headline: headline}
 	*all = append(*all, f)
 	return f
 }

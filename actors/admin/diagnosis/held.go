@@ -2,7 +2,7 @@ package diagnosis
 
 import (
 	"fmt"
-	"strings"
+	"slices"
 
 	"fencepost/actors/admin/prose"
 	"fencepost/actors/shard"
@@ -13,11 +13,9 @@ import (
 
 // barredCopy reports that the only writable server is one that must not be elected.
 func (d shardDiagnosis) barredCopy() {
-	f := d.add(Outage, fmt.Sprintf("has paused writes, because the writable server %s may lack commits", d.Held.Candidate))
+	f := d.addStop(Outage, fmt.Sprintf("has paused writes, because the writable server %s may lack commits", d.Held.Candidate))
 	f.fact("%s gets no writes: %s.", d.Held.Candidate, d.Held.Why)
-	if hint := d.hint(); hint != "" {
-		f.step("%s", hint)
-	}
+	d.addHint(f)
 	f.step("Save the data of the server that you give up before you rewind or rebuild it.")
 }
 
@@ -28,8 +26,11 @@ func (d shardDiagnosis) twoPrimaries() {
 	if d.knowsOldPrimary() {
 		old = string(d.Held.OldPrimary)
 	}
-	f := d.add(Outage, "has two primaries, so writes are paused")
+	f := d.addStop(Outage, "has two primaries, so writes are paused")
 	f.fact("%s was promoted, and %s is still writable by direct connections.", promoted, old)
+	if hint := d.hint(); hint != "" {
+		f.fact("%s", hint)
+	}
 	if d.Held.Objection == role.ContestedAndStale {
 		d.stalePromotion(f, old)
 		return
@@ -60,14 +61,20 @@ func (d shardDiagnosis) knowsOldPrimary() bool {
 
 // hint is that of SHOW SHARDS, without the part that a finding has better steps for.
 func (d shardDiagnosis) hint() string {
-	if d.Held.Contested() && strings.Contains(d.View.Hint, "ACCEPT") {
+	if d.Held.Contested() && d.View.HintTopic == shard.HintOfHold {
 		return sourceHint(d.Row)
 	}
-	isAboutTheirPrimary := strings.HasPrefix(d.View.Hint, "Another member sees") && d.lacksAddressOfPrimary()
+	isAboutTheirPrimary := d.View.HintTopic == shard.HintOfOthersPrimary && d.lacksAddressOfPrimary()
 	if isAboutTheirPrimary { // That hint offers FORGET for a server that is gone, but this one answers other members.
 		return sourceHint(d.Row)
 	}
-	return Hint(d.Row)
+	return hintBesidesStandbys(d.Row)
+}
+
+func (d shardDiagnosis) addHint(f *Finding) {
+	if hint := d.hint(); hint != "" && !slices.Contains(f.Steps, hint) {
+		f.step("%s", hint)
+	}
 }
 
 // compareWrites says what each server has written that the other one lacks.

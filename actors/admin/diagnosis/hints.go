@@ -3,6 +3,7 @@ package diagnosis
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"fencepost/actors/monitor"
@@ -12,16 +13,41 @@ import (
 
 // Hint is what an operator can do about a shard, also about one that is served: without its monitor a failover is noticed late, and writes
 // wait for a fence each.
-func Hint(r *shard.Row) string {
-	if r.View.Hint != "" {
-		return strings.TrimSpace(r.View.Hint + " " + sourceHint(r))
+func Hint(r *shard.Row) string { return cmp.Or(hintBesidesStandbys(r), standbyHint(r)) }
+
+func hintBesidesStandbys(r *shard.Row) string {
+	if h := hostOfHint(r); h != nil {
+		return monitorHint(h)
 	}
-	for _, h := range r.Hosts {
-		if refusesProbe(&h) || h.Monitor == monitor.Up && h.MonitorCode != "" {
-			return monitorHint(&h)
-		}
+	return strings.TrimSpace(r.View.Hint + " " + sourceHint(r))
+}
+
+// hostOfHint returns the first host that refuses its monitor, unless the shard has a hint of its own. It may be nil.
+func hostOfHint(r *shard.Row) *shard.HostRow {
+	at := slices.IndexFunc(r.Hosts, func(h shard.HostRow) bool { return refusesProbe(&h) || h.Monitor == monitor.Up && h.MonitorCode != "" })
+	if at < 0 || r.View.Hint != "" {
+		return nil
 	}
-	return cmp.Or(sourceHint(r), standbyHint(r))
+	return &r.Hosts[at]
+}
+
+// findHint reports the hint of SHOW SHARDS. A finding that hides this one must have the hint itself.
+func findHint(d shardDiagnosis) {
+	if d.hint() == "" {
+		return
+	}
+	f := d.add(Degraded, "needs an operator")
+	d.addHint(f)
+	h := hostOfHint(d.Row)
+	if h == nil {
+		return
+	}
+	f.names = []string{string(h.Host)}
+	if trouble, _ := probeTrouble(h); trouble != "" {
+		f.Headline += ", because " + trouble
+		d.compareHost(f, h)
+		d.check.adviseOnSharedLimit(f, limitOfProbe(h))
+	}
 }
 
 // monitorHint is what to do about a host that refuses the login of its monitor.

@@ -9,6 +9,7 @@ import (
 	"fencepost/actors/admin/prose"
 	"fencepost/actors/admin/survey"
 	"fencepost/actors/frontend"
+	"fencepost/actors/lane"
 )
 
 // This file is about a lock queue. PostgreSQL grants locks in order, so a statement such as ALTER TABLE that waits for a harmless
@@ -103,11 +104,14 @@ func (r *blocker) mayNeverEnd() bool {
 
 func processAt(host string, pid uint32) string { return fmt.Sprint(host, " ", pid) }
 
-// noteWaits records what else follows from the waits of a crowd, so that it is not reported as a further problem.
+// noteWaits records what the waits of a crowd concern.
 func (f *Finding) noteWaits(c *Crowd) {
-	f.slowPool = c.Pool
+	f.pools = []lane.PoolKey{c.Pool}
 	if c.ahead != nil {
 		f.queueHead = processAt(c.root.Host, c.ahead[0].ServerPID)
+	}
+	if c.root != nil && (c.ahead == nil || c.root.mayNeverEnd()) {
+		f.consoleAt = c.root.Member
 	}
 }
 

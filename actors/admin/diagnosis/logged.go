@@ -2,7 +2,6 @@ package diagnosis
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"fencepost/actors/admin/prose"
@@ -20,10 +19,10 @@ var shortages = map[logfaults.Resource]localCause{
 	logfaults.Ports:   localCauses[survey.FaultOfPorts],
 }
 
-// checkLog adds one finding for each resource that is lacking, and one for each other event.
-func (all *findings) checkLog(s *survey.Survey) {
+// findLoggedFaults adds one finding for each resource that is lacking, and one for each other event.
+func findLoggedFaults(c *check) {
 	byHeadline := map[string]*Finding{}
-	for _, fault := range s.Faults {
+	for _, fault := range c.Faults {
 		headline := "This process reports an error: " + fault.Event
 		step := "Read the whole error in Fencepost's log, or with fencepost explain on this member. " +
 			"If it names a file, check that its directory exists and that Fencepost may write there. If it has a stack, report a bug."
@@ -33,12 +32,12 @@ func (all *findings) checkLog(s *survey.Survey) {
 		}
 		f := byHeadline[headline]
 		if f == nil {
-			f = all.add(Degraded, AboutShards, "", headline)
+			f = c.add(Degraded, AboutShards, "", headline)
 			f.step("%s", step)
 			f.step("After the repair, this finding stays for up to %s.", prose.Duration(logfaults.Lasts))
 			byHeadline[headline] = f
 		}
-		age := prose.Duration(max(s.At.Sub(fault.At), time.Millisecond))
+		age := prose.Duration(max(c.At.Sub(fault.At), time.Millisecond))
 		if isShortage {
 			f.fact("It reported %s ago: %s: %s.", age, fault.Event, fault.Error)
 			continue
@@ -50,15 +49,15 @@ func (all *findings) checkLog(s *survey.Survey) {
 	}
 }
 
-// shortageOfSockets returns what this member lacks for the finding's login, or "". Such a member may be unable to ask for a trial.
-func (f *Finding) shortageOfSockets(s *survey.Survey) survey.LoginFault {
+// shortageOfSockets returns what this member lacks for a login, or "". Such a member may be unable to ask for a trial.
+func (c *check) shortageOfSockets(login survey.Login, loginError string) survey.LoginFault {
 	lacksPorts := func(fault logfaults.Fault) bool {
-		return fault.Lacks == logfaults.Ports && s.At.Sub(fault.At) < stallLasts && f.login.Database != ""
+		return fault.Lacks == logfaults.Ports && c.At.Sub(fault.At) < stallLasts && login.Database != ""
 	}
 	switch {
-	case strings.Contains(f.loginError, "too many open files"):
+	case logfaults.LacksFiles(loginError):
 		return survey.FaultOfFiles
-	case logfaults.Lacking(f.loginError) == logfaults.Ports, slices.ContainsFunc(s.Faults, lacksPorts):
+	case logfaults.Lacking(loginError) == logfaults.Ports, slices.ContainsFunc(c.Faults, lacksPorts):
 		return survey.FaultOfPorts
 	}
 	return ""

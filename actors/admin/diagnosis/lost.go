@@ -10,8 +10,8 @@ import (
 	"fencepost/actors/shard/lost"
 )
 
-// lostCommits reports the failovers that no operator has acknowledged.
-func (d shardDiagnosis) lostCommits() {
+// findLostCommits reports the failovers that no operator has acknowledged.
+func findLostCommits(d shardDiagnosis) {
 	if len(d.LostCommits) == 0 {
 		return
 	}
@@ -22,6 +22,7 @@ func (d shardDiagnosis) lostCommits() {
 	f := d.add(DataAtRisk, "may have lost commits in "+failovers)
 	var dumps, commands []string
 	for _, l := range d.LostCommits {
+		f.names = append(f.names, string(l.From))
 		since := prose.UTC(l.Since)
 		if l.Earlier {
 			since += ", and earlier ones too,"

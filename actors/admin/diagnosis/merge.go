@@ -30,7 +30,9 @@ func mergeFleet(s *survey.Survey, own findings, others []member) findings {
 	var merged findings
 	for _, alike := range groupAlike(members) {
 		f := mergeAlike(alike, s.Fleet.Alive)
-		f.followSteps(members)
+		if at := slices.IndexFunc(members, func(m member) bool { return m.name == f.consoleAt }); at >= 0 && f.consoleAt != "" {
+			f.console = members[at].howToReach()
+		}
 		merged = append(merged, f)
 	}
 	for _, m := range others {
@@ -77,12 +79,13 @@ func groupAlike(members []member) (groups [][]sighting) {
 // words are used, since they are newer and have the statements.
 func mergeAlike(alike []sighting, alive int) *Finding {
 	chosen := slices.MinFunc(alike, func(a, b sighting) int { return cmp.Compare(a.Urgency, b.Urgency) })
-	if chosen.isAboutOutsider() {
-		chosen.consoles = []string{consoleOfOutsider}
-		return chosen.Finding
+	f := *chosen.Finding
+	if f.isAboutOutsider() {
+		f.console = consoleOfOutsider
+		return &f
 	}
-	if chosen.isSeenByAll || chosen.isAboutCrashes() {
-		return chosen.Finding
+	if f.isSeenByAll || f.isAboutCrashes() {
+		return &f
 	}
 	var names []string
 	clients := 0
@@ -93,7 +96,7 @@ func mergeAlike(alike []sighting, alive int) *Finding {
 			chosen = s
 		}
 	}
-	f := *chosen.Finding
+	f = *chosen.Finding
 	f.clients = clients
 	f.Members = slices.Compact(names)
 	where := listNames(f.Members)
@@ -101,8 +104,9 @@ func mergeAlike(alike []sighting, alive int) *Finding {
 		where = fmt.Sprintf("all %d members", alive)
 	}
 	f.Headline = "On " + where + ": " + thatMember.Replace(f.Headline)
+	isAboutClients := f.Subject == AboutPools || f.Subject == AboutHolders
 	chosen.at.nameIn(&f)
-	f.coverOthers(chosen.at.name)
+	f.coverOthers(chosen.at.name, isAboutClients)
 	if len(f.Members) > 1 || !chosen.at.isSelf {
 		f.fact("These details are from member %s. Run console commands there, unless a step names another member.", chosen.at.name)
 	}
@@ -110,13 +114,13 @@ func mergeAlike(alike []sighting, alive int) *Finding {
 }
 
 // coverOthers extends steps that were written for one member to the others that have the finding.
-func (f *Finding) coverOthers(author string) {
+func (f *Finding) coverOthers(author string, isAboutClients bool) {
 	others := listNames(slices.DeleteFunc(slices.Clone(f.Members), func(name string) bool { return name == author }))
 	switch {
 	case others == "" || len(f.Steps) == 0:
 	case f.localCause != "":
 		f.Steps[0] += " Take these steps for " + others + " too."
-	case strings.Contains(strings.Join(f.Steps, " "), "member "+author): // A command such as KILL_CLIENT must not be repeated elsewhere.
+	case isAboutClients: // A command such as KILL_CLIENT must not be repeated elsewhere.
 		f.step("If the problem then remains on %s, run fencepost explain again for the steps there.", others)
 	}
 }
@@ -145,7 +149,7 @@ func (m *member) nameIn(f *Finding) {
 		return
 	}
 	f.Subject = AboutFleet // This member's tables do not have the figures.
-	f.consoles = []string{m.howToReach()}
+	f.console = m.howToReach()
 }
 
 // replaceOutsideCommands keeps a command fit to be copied, whatever the names in it are.
@@ -173,24 +177,6 @@ func (m *member) howToReach() string {
 	return safetext.Line(howToReachConsole(m.console, fmt.Sprintf("the admin console of member %s, run this on its machine (%s)", m.name, machine)))
 }
 
-// followSteps offers the consoles that the steps name. A blocker can be the client of a member at which nobody waits.
-func (f *Finding) followSteps(members []member) {
-	var named []string
-	withoutPunctuation := strings.NewReplacer(". ", " ", ", ", " ")
-	for _, step := range f.Steps {
-		words := withoutPunctuation.Replace(step + " ")
-		for i := range members {
-			m := &members[i]
-			if strings.Contains(words, "console of member "+m.name+" ") && !slices.Contains(named, m.howToReach()) {
-				named = append(named, m.howToReach())
-			}
-		}
-	}
-	if named != nil {
-		f.consoles = named
-	}
-}
-
 // listNames names the first few.
 func listNames(names []string) string {
 	const few = 4
@@ -206,8 +192,8 @@ func listNames(names []string) string {
 
 // firstConsoles say how to reach the consoles on which the steps of the first finding run.
 func (all *findings) firstConsoles(s *survey.Survey) []string {
-	if len(*all) > 0 && (*all)[0].consoles != nil {
-		return (*all)[0].consoles
+	if len(*all) > 0 && (*all)[0].console != "" {
+		return []string{(*all)[0].console}
 	}
 	if slices.ContainsFunc(*all, func(f *Finding) bool { return len(f.Members) > 0 }) {
 		self := member{name: ownName(s.Fleet), isSelf: true, console: s.Console}

@@ -112,9 +112,12 @@ func TestNoPromotionWhileAnotherMemberReachesThePrimary(t *testing.T) {
 
 func TestTheConsoleIsThatOfTheFirstStep(t *testing.T) {
 	t.Parallel()
-	blocked := Summary{Findings: []Told{{Steps: []string{"Run KILL_CLIENT 3; on the console of member m02. That releases its locks."}}}}
-	for self := 1; self <= 2; self++ {
-		has(t, fmt.Sprint(Diagnose(fleetSeenBy(self, 3, map[int]Summary{3: blocked})).Consoles), "member m02", "!m03")
+	older := Summary{Findings: []Told{{Steps: []string{"Run KILL_CLIENT 3; on the console of member m02. That releases its locks."}}}}
+	newer := Summary{NamesConsoles: true, Findings: []Told{{Steps: []string{"Any words about the console of member m03."}, ConsoleAt: "m02"}}}
+	for _, blocked := range []Summary{older, newer} {
+		for self := 1; self <= 2; self++ {
+			has(t, fmt.Sprint(Diagnose(fleetSeenBy(self, 3, map[int]Summary{3: blocked})).Consoles), "member m02", "!m03")
+		}
 	}
 }
 
@@ -143,40 +146,31 @@ func TestShutdownIsRoutineWhileAnotherMemberServes(t *testing.T) {
 	has(t, headlinesOf(s), "warning: This process is draining", "!notice")
 }
 
-func TestOnlyAStricterSettingIsBlamed(t *testing.T) {
+func TestRefusalAtOneMemberNamesBothCauses(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct {
-		sent                  *pgerr.Error
-		key, own, other, want string
-	}{
-		{pgerr.QueryNotCanceled(), "fencepost.query_timeout", "1s", "0s", `query_timeout is "1s" on m01`},
-		{pgerr.QueryNotCanceled(), "fencepost.query_timeout", "1m0s", "5s", "!differ"},
-		{pgerr.IdleTransactionTimeout(), "fencepost.transaction_timeout", "1s", "0s", "!differ"},
-		{pgerr.CertificateFailed("bob", false), "users.bob", drift.Absent, drift.Present, "users.bob is missing on m01"},
-		{pgerr.CertificateFailed("bob", false), "users.eve", drift.Absent, drift.Present, "!m02"},
-		{pgerr.CertificateFailed("bob", false), "users.eve", drift.Absent, drift.Present, "If it fails there too, correct the client"},
-	} {
-		var log senterrors.Log
-		for range leastRoutineErrors {
-			log.Add(senterrors.Recipient{User: "bob"}, c.sent)
-		}
-		s := fleetSeenBy(1, 2, nil)
-		s.Errors = log.Recent()
-		values := []drift.Value{{Text: c.other, Members: []string{"m02"}}, {Text: c.own, Members: []string{"m01"}}}
-		s.Fleet.Differences = []drift.Difference{{Key: c.key, Values: values}}
-		summary := Summarize(s)
-		has(t, summary.Findings[0].Steps[0], c.want)
-		s.Fleet.Members[1].Summary = string(summary.Encode())
-		has(t, Summarize(s).Findings[0].Steps[0], "!differ")
+	var log senterrors.Log
+	for range leastRoutineErrors {
+		log.Add(senterrors.Recipient{User: "bob"}, pgerr.CertificateFailed("bob", false))
 	}
+	s := fleetSeenBy(1, 2, nil)
+	s.Errors = log.Recent()
+	summary := Summarize(s)
+	has(t, summary.Findings[0].Steps[0], "If it fails there too, correct the client")
+	s.Fleet.Members[1].Summary = string(summary.Encode())
+	has(t, Summarize(s).Findings[0].Steps[0], "!another member")
 }
 
 func TestAHostsNameMakesNoSwitchover(t *testing.T) {
 	t.Parallel()
-	d := shardDiagnosis{Row: &shard.Row{}, found: &findings{}}
-	if d.noteSwitchedOver(&story.Story{Events: []story.Event{{Kind: story.NoPrimary, Text: "switchover-test:5432 does not answer"}}}) {
-		t.Error("a crash passes for a switchover")
-	}
+	old := shard.HostRow{Late: true}
+	old.Host = "switchover-test:5432"
+	old.Last.Verdict = role.Writable
+	move := story.Story{Elected: time.Now(), Events: []story.Event{{Kind: story.NoPrimary, Text: "switchover-test:5432 does not answer"}}}
+	move.From.Host = string(old.Host)
+	move.To.Host = "db2:5432"
+	s := &survey.Survey{At: time.Now(), Shards: shardsOf(&shard.Row{View: shard.View{Elected: move.To.Host}, Hosts: []shard.HostRow{old}})}
+	s.Shards[0].Stories = []story.Story{move}
+	has(t, headlinesOf(s), "has failed over", "!switched over")
 }
 
 func TestOddNamesSurviveInCommands(t *testing.T) {
@@ -187,7 +181,7 @@ func TestOddNamesSurviveInCommands(t *testing.T) {
 	}
 }
 
-func TestAnUnrelatedDifferenceIsNamedButNotBlamed(t *testing.T) {
+func TestStepsCoverTheOtherMembersToo(t *testing.T) {
 	t.Parallel()
 	var log senterrors.Log
 	for range leastRoutineErrors {
@@ -195,13 +189,10 @@ func TestAnUnrelatedDifferenceIsNamedButNotBlamed(t *testing.T) {
 	}
 	s := fleetSeenBy(1, 2, nil)
 	s.Errors = log.Recent()
-	values := []drift.Value{{Text: "transaction", Members: []string{"m02"}}, {Text: "session", Members: []string{"m01"}}}
-	s.Fleet.Differences = []drift.Difference{{Key: "fencepost.pool_mode", Values: values}}
 	summary := Summarize(s)
 	has(t, summary.Findings[0].Steps[0], `ENABLE "all users";`)
-	has(t, fmt.Sprint(summary.Findings[0].Facts), `pool_mode is "session" on m01`)
 	s.Fleet.Members[1].Summary = string(summary.Encode())
-	has(t, fmt.Sprint(Diagnose(s).Findings[0]), "!pool_mode", "remains on m02")
+	has(t, fmt.Sprint(Diagnose(s).Findings[0]), "remains on m02")
 }
 
 func TestPartsOfAStoppingMemberMayBeSilent(t *testing.T) {

@@ -11,17 +11,11 @@ import (
 )
 
 // noPrimary advises a promotion only if nothing shows that the primary runs.
-func (d shardDiagnosis) noPrimary() {
-	if d.View.Reader != "" {
-		d.readOnlyPrimary(d.View.Reader)
-		return
-	}
-	f := d.add(Outage, "has no primary")
+func (d shardDiagnosis) noPrimary(f *Finding) {
 	f.fact("This process has had no server to write to for %s. Reason: %s.", prose.Duration(d.now.Sub(d.View.Since)), withoutJargon(whyNoPrimary(d.Row)))
 	d.tellAddresses(f)
-	hasHint := d.View.Hint != "" && d.hint() != ""
-	if hasHint && !d.isCutOff && d.detour() == nil {
-		f.step("%s", d.hint())
+	if d.View.Hint != "" && !d.isCutOff && d.detour() == nil {
+		d.addHint(f)
 	}
 	conjunction := ", and "
 	if d.isPrimaryFull() {
@@ -54,9 +48,7 @@ func (d shardDiagnosis) noPrimary() {
 		d.adviseOnDeadPrimary(f)
 		return
 	}
-	if hint := d.hint(); hint != "" && !slices.Contains(f.Steps, hint) {
-		f.step("%s", hint)
-	}
+	d.addHint(f)
 	if len(d.Sources) > 0 {
 		f.step("Check the cluster manager and SHOW SOURCES.")
 	}
@@ -64,7 +56,7 @@ func (d shardDiagnosis) noPrimary() {
 
 // whyNoPrimary is the view's reason. That of a shard's first view is a word that would explain nothing.
 func whyNoPrimary(r *shard.Row) string {
-	if r.View.Why == "started" {
+	if r.View.Why == election.WhyStarted {
 		return "no host has been confirmed as the primary yet"
 	}
 	return r.View.Why

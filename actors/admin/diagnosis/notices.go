@@ -24,38 +24,35 @@ func (all *findings) addNotice(headline string) *Finding {
 
 // hasStandIn reports whether another member can take this one's clients. d is nil without a fleet.
 func hasStandIn(d *cluster.Description) bool {
-	takesClients := func(m cluster.MemberRow) bool { return !m.Self && m.State == cluster.Alive && !m.Draining }
 	return d != nil && slices.ContainsFunc(d.Members, takesClients)
 }
 
-// noteMembers names the members that are leaving, and those whose silence says nothing.
-func (all *findings) noteMembers(s *survey.Survey) {
-	d := s.Fleet
-	if d == nil || s.IsDraining && !hasStandIn(d) {
+// takesClients is false for this member itself.
+func takesClients(m cluster.MemberRow) bool {
+	return !m.Self && m.State == cluster.Alive && !m.Draining
+}
+
+// findShutdowns names the members that are leaving while others take their clients.
+func findShutdowns(c *check) {
+	draining := membersWhere(c.Fleet, func(m *cluster.MemberRow) bool {
+		if m.Self {
+			return c.IsDraining
+		}
+		return m.State == cluster.Alive && m.Draining
+	})
+	if draining == nil || c.IsDraining && !hasStandIn(c.Fleet) {
 		return
 	}
-	var draining, older []string
-	for i := range d.Members {
-		m := &d.Members[i]
-		switch {
-		case m.Self && s.IsDraining:
-			draining = append(draining, m.Member)
-		case m.Self || m.State != cluster.Alive:
-		case m.Draining:
-			draining = append(draining, m.Member)
-		case !m.SharesFindings && m.Version != "": // A member that is still arriving has no version.
-			older = append(older, m.Member)
-		}
-	}
-	if draining != nil {
-		slices.Sort(draining)
-		f := all.addNotice("A shutdown is under way on " + listNames(draining))
-		f.isShutdown = s.IsDraining
-		f.fact("That is part of a restart or an upgrade. Clients move to the other members.")
-		f.fact("It can take drain_linger and drain_timeout. On that member's Unix socket, SHOW CLIENTS lists who is still connected.")
-	}
+	f := c.found.addNotice("A shutdown is under way on " + listNames(distinct(draining)))
+	f.fact("That is part of a restart or an upgrade. Clients move to the other members.")
+	f.fact("It can take drain_linger and drain_timeout. On that member's Unix socket, SHOW CLIENTS lists who is still connected.")
+}
+
+// findOlderVersions names the members whose silence says nothing. A member that is still arriving has no version.
+func findOlderVersions(c *check) {
+	older := membersWhere(c.Fleet, func(m *cluster.MemberRow) bool { return takesClients(*m) && !m.SharesFindings && m.Version != "" })
 	if older != nil {
-		f := all.addNotice("This diagnosis does not cover the older version on " + listNames(older))
+		f := c.found.addNotice("This diagnosis does not cover the older version on " + listNames(older))
 		f.fact("That version does not share its findings. Run fencepost explain there to see how it is.")
 	}
 }
@@ -63,51 +60,43 @@ func (all *findings) noteMembers(s *survey.Survey) {
 // calmSwitchover is for how long clients may wait for a switchover until it counts as an outage.
 const calmSwitchover = 10 * time.Second
 
-// noteSwitchover reports whether the shard lacks a primary only because of a switchover that goes well, and then says so.
-func (all *findings) noteSwitchover(sh *survey.Shard, s *survey.Survey) bool {
-	r := sh.Row
-	isPlanned := r.View.Why == shard.WhySwitchover && r.View.Hint == "" && r.Held.Candidate == ""
-	if !isPlanned || sh.Queue.Oldest >= calmSwitchover || len(r.LostCommits) > 0 {
-		return false
+// findSwitchover reports a shard that lacks a primary only because of a switchover that goes well.
+func findSwitchover(d shardDiagnosis) {
+	isPlanned := d.View.Why == shard.WhySwitchover && d.View.Hint == "" && d.Held.Candidate == ""
+	if !isPlanned || d.queue.Oldest >= calmSwitchover || len(d.LostCommits) > 0 {
+		return
 	}
-	failsClients := slices.ContainsFunc(s.Errors.Failures, func(e senterrors.Entry) bool { return e.Shard == sh.Name && e.At.After(r.View.Since) })
-	if failsClients {
-		return false
+	if slices.ContainsFunc(d.check.Errors.Failures, func(e senterrors.Entry) bool { return e.Shard == d.Name && e.At.After(d.View.Since) }) {
+		return
 	}
-	f := all.addNotice("A switchover of shard " + sh.Name + " is under way")
-	f.Shard = sh.Name
-	f.Subject = AboutShards
+	f := d.check.add(Planned, AboutShards, d.Name, "A switchover of shard "+d.Name+" is under way")
+	f.isSeenByAll = true
 	f.fact("Writes wait, and continue on the new primary. They resume on the old one if the switchover fails.")
-	return true
 }
 
 // oldPrimaryReturnsIn is the time that an operator or a cluster manager has after a switchover to start the old primary as a standby.
 const oldPrimaryReturnsIn = time.Minute
 
-// noteSwitchedOver reports whether the old primary is missing only because of a recent switchover, and then says so.
-func (d shardDiagnosis) noteSwitchedOver(move *story.Story) bool {
-	if !move.WasPlanned || d.now.Sub(move.Elected) >= oldPrimaryReturnsIn {
-		return false
-	}
+// noteSwitchedOver says that the old primary is missing only because of a recent switchover.
+func (d shardDiagnosis) noteSwitchedOver(move *story.Story) {
 	f := d.add(Planned, "has switched over to "+move.To.Host)
 	f.isSeenByAll = true
+	f.names = []string{move.From.Host}
 	f.fact("The old primary %s does not answer yet. It must return as a standby.", move.From.Host)
-	return true
 }
 
-// noteStandbysMove reports whether the only hint is about a standby that has had no time to follow a switchover, and then says so.
-func (d shardDiagnosis) noteStandbysMove(move *story.Story) bool {
+// findStandbysMove reports a standby that has had no time to follow a switchover.
+func findStandbysMove(d shardDiagnosis) {
+	move := lastMove(d.stories)
 	isRecent := move != nil && move.WasPlanned && d.now.Sub(move.Elected) < calmSwitchover
-	if !isRecent || standbyHint(d.Row) == "" || Hint(d.Row) != standbyHint(d.Row) {
-		return false
+	if isRecent && standbyHint(d.Row) != "" {
+		f := d.add(Planned, "has switched over, and a standby does not follow the new primary yet")
+		f.isSeenByAll = true
 	}
-	f := d.add(Planned, "has switched over, and a standby does not follow the new primary yet")
-	f.isSeenByAll = true
-	return true
 }
 
-// withoutPlannedEnds leaves out the sessions that a switchover has ended on purpose, such as those of listeners.
-func withoutPlannedEnds(s *survey.Survey) senterrors.Recent {
+// withoutPlannedEnds returns the routine errors, but for the sessions that a switchover has ended on purpose, such as those of listeners.
+func withoutPlannedEnds(s *survey.Survey) []senterrors.Entry {
 	var planned []*story.Story
 	for _, sh := range s.Shards {
 		for _, move := range sh.Stories {
@@ -117,30 +106,30 @@ func withoutPlannedEnds(s *survey.Survey) senterrors.Recent {
 			}
 		}
 	}
-	recent := s.Errors
-	recent.Routine = slices.DeleteFunc(slices.Clone(recent.Routine), func(e senterrors.Entry) bool {
+	return slices.DeleteFunc(slices.Clone(s.Errors.Routine), func(e senterrors.Entry) bool {
 		return e.Code == pgerr.AdminShutdown && slices.ContainsFunc(planned, func(move *story.Story) bool { return happenedIn(move, &e) })
 	})
-	return recent
 }
 
 // startTakes is the time in which a new member normally finds the others and its primaries.
 const startTakes = 3 * time.Second
 
-// excuseStart replaces the findings about what a new process has merely not found yet. Anything that has failed stays.
-func (all *findings) excuseStart(s *survey.Survey) {
-	isNewMember := s.Fleet != nil && isStarting(s.Fleet, s.At)
-	if !isNewMember && !isStartingAlone(s) {
+// findStart reports a new process that has merely not found everything yet. It names the shards in which nothing has failed so far.
+func findStart(c *check) {
+	isNewMember := c.Fleet != nil && isStarting(c.Fleet, c.At)
+	if !isNewMember && !isStartingAlone(c.Survey) {
 		return
 	}
-	before := len(*all)
-	*all = slices.DeleteFunc(*all, func(f *Finding) bool {
-		isUntried := func(sh survey.Shard) bool { return sh.Name == f.Shard && awaitsFirstAnswers(sh.Row) }
-		mayNeedAnswers := f.stopsShard || f.stopsReads // A standby's first answer does not show whether it follows the primary.
-		return isAboutMissing(f) || mayNeedAnswers && slices.ContainsFunc(s.Shards, isUntried)
-	})
-	if len(*all) < before {
-		all.addNotice("This process is starting").fact("It is looking for its primaries, and for any other members.")
+	var awaited []string
+	for _, d := range c.shards {
+		if d.awaitsFirstAnswers() {
+			awaited = append(awaited, d.Name)
+		}
+	}
+	if awaited != nil || isNewMember && len(missingMembers(c.Fleet)) > 0 {
+		f := c.found.addNotice("This process is starting")
+		f.names = awaited
+		f.fact("It is looking for its primaries, and for any other members.")
 	}
 }
 
@@ -153,11 +142,11 @@ func isYoungerThan(d *cluster.Description, age time.Duration, now time.Time) boo
 	return slices.ContainsFunc(d.Members, func(m cluster.MemberRow) bool { return m.Self && now.Sub(m.Since) < age })
 }
 
-// excuseCachedNames replaces the finding about missing members while DNS may still give an answer from before they started. That is
-// "no such name", only some addresses, or those of former pods. The findings of the shards keep the caution of a member that is cut off.
-func (all *findings) excuseCachedNames(d *cluster.Description, now time.Time) {
-	i := slices.IndexFunc(*all, isAboutMissing)
-	if i < 0 || !d.JoinsByName || !isYoungerThan(d, cluster.NamesSettleIn, now) {
+// findOldDNSAnswer reports missing members while DNS may still give an answer from before they started. That is "no such name", only
+// some addresses, or those of former pods. The findings of the shards keep the caution of a member that is cut off.
+func findOldDNSAnswer(c *check) {
+	d := c.Fleet
+	if d.Unknown == 0 || !d.JoinsByName || !isYoungerThan(d, cluster.NamesSettleIn, c.At) {
 		return
 	}
 	hasLostMember := slices.ContainsFunc(d.Members, func(m cluster.MemberRow) bool { return m.State == cluster.Dead })
@@ -165,8 +154,7 @@ func (all *findings) excuseCachedNames(d *cluster.Description, now time.Time) {
 	if hasLostMember || isRefused {
 		return
 	}
-	*all = slices.Delete(*all, i, i+1)
-	f := all.addNotice("This process is starting, and has not found " + prose.Count(d.Unknown, "other member") + " yet")
+	f := c.found.addNotice("This process is starting, and has not found " + prose.Count(d.Unknown, "other member") + " yet")
 	f.fact("DNS may still give an old answer for the names in join. This note becomes a problem %s after the start.", prose.Duration(cluster.NamesSettleIn))
 }
 
@@ -178,7 +166,12 @@ func isStartingAlone(s *survey.Survey) bool {
 	return s.Fleet == nil && slices.ContainsFunc(s.Shards, isNew)
 }
 
-func awaitsFirstAnswers(r *shard.Row) bool {
-	hasFailed := slices.ContainsFunc(r.Hosts, func(h shard.HostRow) bool { return h.MonitorErr != "" })
-	return r.View.Hint == "" && r.Held.Candidate == "" && !hasFailed
+// awaitsFirstAnswers counts standbys too, because the first answer of one does not show whether it follows the primary.
+func (d shardDiagnosis) awaitsFirstAnswers() bool {
+	hasFailed := slices.ContainsFunc(d.Hosts, func(h shard.HostRow) bool { return h.MonitorErr != "" })
+	if hasFailed || d.View.Hint != "" || d.Held.Candidate != "" {
+		return false
+	}
+	looksBad := func(h shard.HostRow) bool { return LeftBehind(h) || FarBehind(&h) || IsSilent(&h) }
+	return !serves(d.Row) || d.lacksReplicas() || slices.ContainsFunc(d.Hosts, looksBad)
 }

@@ -2,7 +2,6 @@ package diagnosis
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 	"time"
 
@@ -18,65 +17,37 @@ import (
 // This file reports what clients wait for.
 
 const (
-	// maxPoolFindings is how many pools of a shard are explained.
-	maxPoolFindings = 5
 	// slowLogin is the age from which a login to a server is blamed for a wait, although most of the pool is open.
 	slowLogin = 100 * time.Millisecond
 	// slowProbe is the duration of a probe from which the server or the network is blamed too.
 	slowProbe = 200 * time.Millisecond
 )
 
-// checkPools adds the findings of a shard's pools, beginning with those that concern the most clients. It runs after checkShard.
-func (all *findings) checkPools(shardName string, s *survey.Survey, crowds []*Crowd) {
-	stop := slices.IndexFunc(*all, func(f *Finding) bool { return f.Shard == shardName && f.stopsShard })
-	var found findings
-	for _, p := range s.Pools {
-		if p.Spec == nil || p.Spec.Shard != shardName {
-			continue
-		}
-		if stop >= 0 {
-			(*all)[stop].clients += p.Stall.Clients + p.Servers[pool.Leased]
-		}
-		i := slices.IndexFunc(crowds, func(c *Crowd) bool { return c.Pool == p.Key })
-		switch {
-		case i >= 0:
-			found.addFullPool(p, crowds[i])
-			continue
-		case p.Paused:
-			f := found.addQueue(p, "Database "+p.Key.Database+" is paused")
-			f.isPause = true
-			f.step("%s", howToResume(p.Key.Database, s.Pauses))
-		case stop >= 0: // The shard's own finding says why clients wait.
-		case p.StallsClients():
-			found.addStall(p)
-		case p.Stall.ClientsGiveUp:
-			f := found.addQueue(p, "Clients of database "+p.Key.Database+" have given up after waiting for a server connection")
-			f.step("The pool has room at this moment. SHOW QUERIES says which statements have taken its time.")
-		}
-		if c := blockedClients(p.Key, s); c != nil {
-			found.addBlocked(shardName, c)
-		}
+// troubledPools are those that have a cause of their own for their clients' errors.
+func (c *check) troubledPools() map[lane.PoolKey]bool {
+	troubled := map[lane.PoolKey]bool{}
+	for _, p := range c.Pools {
+		hasOwnQueue := !p.LacksPrimary && (p.StallsClients() || p.Stall.ClientsGiveUp)
+		troubled[p.Key] = p.Paused || hasOwnQueue || c.blocked[p.Key] != nil
 	}
-	found.sort()
-	*all = append(*all, found[:min(len(found), maxPoolFindings)]...)
+	return troubled
 }
 
-// mergePauses leaves one finding for each paused database. It runs after checkErrors, which needs one for each pool.
-func (all *findings) mergePauses() {
+// findPauses adds one finding for each paused database.
+func findPauses(c *check) {
 	byDatabase := map[string]*Finding{}
-	var merged findings
-	for _, f := range *all {
-		if f.isPause {
-			if first := byDatabase[f.queue.Database]; first != nil {
-				first.clients += f.clients
-				first.Facts = append(first.Facts, f.Facts...)
-				continue
-			}
-			byDatabase[f.queue.Database] = f
+	for _, p := range c.Pools {
+		if !p.Paused || p.Spec == nil {
+			continue
 		}
-		merged = append(merged, f)
+		f := byDatabase[p.Key.Database]
+		if f == nil {
+			f = c.add(ClientsWait, AboutPools, p.Spec.Shard, "Database "+p.Key.Database+" is paused")
+			f.step("%s", howToResume(p.Key.Database, c.Pauses))
+			byDatabase[p.Key.Database] = f
+		}
+		f.tellQueue(p)
 	}
-	*all = merged
 }
 
 // howToResume has a command for each pause, because that of a database and that of all end separately.
@@ -103,60 +74,55 @@ func howToResume(database string, pauses []survey.Pause) string {
 		strings.Join(commands, " and ") + " on this process's admin console."
 }
 
-// blameSlowPrimary adds to the findings about a shard's queues that its primary answers slowly. Every holder looks slow then.
-func (all *findings) blameSlowPrimary(d *survey.Shard) {
-	if d.Row == nil || d.Row.View.Elected == "" {
-		return
+// slowPrimary returns the fact that a shard's primary answers slowly, or nil. Every holder looks slow then.
+func (c *check) slowPrimary(shardName string) []string {
+	r := c.rowOf(shardName)
+	if r == nil || r.View.Elected == "" {
+		return nil
 	}
-	primary := d.Row.Host(role.Host(d.Row.View.Elected))
-	took := primary.Last.Answered.Sub(primary.Last.Asked)
+	last := r.Host(role.Host(r.View.Elected)).Last
+	took := last.Answered.Sub(last.Asked)
 	if took < slowProbe {
-		return
+		return nil
 	}
-	for _, f := range *all {
-		if f.Shard != d.Name || f.queue == (lane.PoolKey{}) {
-			continue
-		}
-		f.Facts = slices.Insert(f.Facts, 0, "The primary "+d.Row.View.Elected+" needed "+prose.Duration(took)+
-			" to answer a trivial query. Check the network to it and its load before you blame the application.")
-		f.isOrdinaryLoad = false
-		if f.blamesPoolSize {
-			f.Headline = "Clients of database " + f.queue.Database + " wait because the primary answers slowly"
-		}
-	}
+	return []string{"The primary " + r.View.Elected + " needed " + prose.Duration(took) +
+		" to answer a trivial query. Check the network to it and its load before you blame the application."}
 }
 
 const clientsGiveUp = "Clients cancel their requests or disconnect before they have an answer."
 
-// addQueue adds a finding with the state of a pool's queue.
-func (all *findings) addQueue(p *survey.Pool, headline string) *Finding {
-	f := all.add(ClientsWait, AboutPools, p.Spec.Shard, headline)
-	f.queue = p.Key
-	f.clients = p.Stall.Clients
-	if f.clients > 0 {
-		f.fact("%s for a connection as user %q; the first has waited %s.", waiting(f.clients, "client"), p.Key.ServerUser, prose.Duration(p.Stall.Longest))
+func (c *check) addQueue(p *survey.Pool, headline string) *Finding {
+	f := c.add(ClientsWait, AboutPools, p.Spec.Shard, headline)
+	f.Facts = c.slowPrimary(f.Shard)
+	f.tellQueue(p)
+	return f
+}
+
+func (f *Finding) tellQueue(p *survey.Pool) {
+	f.pools = append(f.pools, p.Key)
+	f.clients += p.Stall.Clients
+	if p.Stall.Clients > 0 {
+		f.fact("%s for a connection as user %q; the first has waited %s.", waiting(p.Stall.Clients, "client"), p.Key.ServerUser, prose.Duration(p.Stall.Longest))
 	}
 	if p.Stall.ClientsGiveUp {
 		f.fact(clientsGiveUp)
 	}
-	return f
 }
 
-func (all *findings) addFullPool(p *survey.Pool, c *Crowd) {
-	f := all.addQueue(p, c.Headline())
-	f.Subject = AboutHolders
-	f.blamesPoolSize = c.cause == tooSmall
-	if f.blamesPoolSize || c.cause == slow || c.cause == lengthy { // Locks and idle transactions fill a pool of any size.
-		f.lacksRoom = true
-		f.isOrdinaryLoad = c.isOrdinaryLoad()
-		f.suspects = suspectsOfQueue(p)
+func findFullPool(run *check, p *survey.Pool) {
+	c := run.full[p.Key]
+	if c == nil {
+		return
 	}
-	if p.Spec.Session && c.root == nil {
-		f.suspects = append(f.suspects, suspectsOfSessionMode(p)...)
-	}
+	f := run.add(ClientsWait, AboutHolders, p.Spec.Shard, c.Headline())
+	f.clients = p.Stall.Clients
 	f.noteWaits(c)
+	f.Facts = run.slowPrimary(f.Shard)
+	if f.Facts != nil && c.cause == tooSmall {
+		f.Headline = "Clients of database " + p.Key.Database + " wait because the primary answers slowly"
+	}
 	// The cause names the pool and its holders, so the queue is told in relation to them.
-	f.Facts = []string{c.Cause()}
+	f.fact("%s", c.Cause())
 	if f.clients > 0 {
 		f.fact("%s for a connection; the first has waited %s.", waiting(f.clients, "more client"), prose.Duration(p.Stall.Longest))
 	}
@@ -164,10 +130,9 @@ func (all *findings) addFullPool(p *survey.Pool, c *Crowd) {
 		f.fact(clientsGiveUp)
 	}
 	f.Statements = c.Statements()
-	f.Steps = append(f.Steps, c.steps()...)
+	f.Steps = c.steps()
 	switch {
 	case c.blamesLimit(): // The connections of quick_pool_size would count against the limit too.
-		f.limit = c.limit
 	case c.limit != "":
 		f.fact("The pool cannot grow%s.", becauseOfLimit(c.limit))
 		f.step("%s", adviceAtLimit(c.limit))
@@ -181,39 +146,44 @@ func (all *findings) addFullPool(p *survey.Pool, c *Crowd) {
 	}
 }
 
-// addStall is for clients whose wait is not the fault of those who hold the pool.
-func (all *findings) addStall(p *survey.Pool) {
+// findQueue is for clients whose wait is not the fault of those who hold the pool.
+func findQueue(c *check, p *survey.Pool) {
 	clientsWait := "Clients of database " + p.Key.Database + " wait"
 	e := cmp.Or(p.Stall.LoginError, p.Stall.Why)
 	isFull := e == nil || e.IsPoolFull
+	login := survey.Login{Shard: p.Spec.Shard, Database: p.Key.Database, User: p.Key.ServerUser}
 	switch {
+	case !p.StallsClients():
+		if p.Stall.ClientsGiveUp {
+			f := c.addQueue(p, "Clients of database "+p.Key.Database+" have given up after waiting for a server connection")
+			f.step("The pool has room at this moment. SHOW QUERIES says which statements have taken its time.")
+		}
 	case p.Stall.LoginError == nil && hasSlowLogins(p):
-		f := all.addQueue(p, clientsWait+" because logins to the server are slow")
-		f.blameLoginOf(p, noAnswer)
+		f := c.addQueue(p, clientsWait+" because logins to the server are slow")
 		f.fact("The pool has %d of %d connections open, and %s under way; the oldest began %s ago.",
 			p.Open(), p.Spec.Size, prose.Count(p.Servers[pool.Dialling], "login"), prose.Duration(p.Stall.SlowestLogin))
 		f.step("If this lasts, check the server's load, the network to it, and what its logins depend on, such as DNS or LDAP. A bigger pool does not help.")
 		f.step("To have connections open before clients need them, set min_pool_size.")
+		c.compareLogin(f, login, noAnswer)
 	case isFull && p.Stall.Limit != "":
-		f := all.addQueue(p, clientsWait+becauseOfLimit(p.Stall.Limit))
-		f.suspects = suspectsOfQueue(p)
-		f.limit = p.Stall.Limit
+		f := c.addQueue(p, clientsWait+becauseOfLimit(p.Stall.Limit))
 		f.step("%s", adviceAtLimit(p.Stall.Limit))
 	case isFull:
-		f := all.addQueue(p, clientsWait+" for a server connection")
+		f := c.addQueue(p, clientsWait+" for a server connection")
 		f.step("See who holds the server connections: SHOW HOLDERS, or the tab Holders of fencepost top.")
 	default:
-		f := all.addQueue(p, clientsWait+" for a server connection: "+prose.Printable(e.Message))
-		f.Kind = clientsWait + " with " + e.Code
-		f.limit = pgerr.LimitReached(e.Code, e.Message)
-		if p.Stall.LoginError != nil || pgerr.MayBeFailedLogin(e.Code) {
-			f.blameLoginOf(p, e.Message)
-		}
+		f := c.addQueue(p, clientsWait+" for a server connection: "+prose.Printable(e.Message))
+		f.key = clientsWait + " with " + e.Code
+		f.errorMessage = e.Message
 		f.fact("The pool has %d of %d connections open.", p.Open(), p.Spec.Size)
 		if e.Code == pgerr.CannotConnectNow && e.Detail != "" { // Such a detail is about the servers, so anybody may see it.
 			f.fact("Reason: %s", prose.Printable(e.Detail))
 		}
 		f.step("%s", cmp.Or(e.Advice, "Read the server's log."))
+		if p.Stall.LoginError != nil || pgerr.MayBeFailedLogin(e.Code) {
+			c.compareLogin(f, login, e.Message)
+		}
+		c.adviseOnServerLimit(f, pgerr.LimitReached(e.Code, e.Message))
 	}
 }
 

@@ -57,17 +57,27 @@ func probeTrouble(h *shard.HostRow) (trouble, step string) {
 	return fmt.Sprintf(trouble, h.Host) + ": " + monitor.Gist(h.MonitorErr), step
 }
 
-// blameProbe continues the headline with the error of the likeliest primary, and adds its step. It reports whether there is one.
-func (d shardDiagnosis) blameProbe(f *Finding, conjunction string) bool {
+// troubledCandidate returns the likeliest primary whose monitor has an error to show, or nil.
+func (d shardDiagnosis) troubledCandidate() *shard.HostRow {
 	for _, h := range d.candidates() {
-		if trouble, step := probeTrouble(h); trouble != "" {
-			f.Headline += conjunction + trouble
-			f.noteLimitOfProbe(h)
-			f.step("%s", step)
-			return true
+		if trouble, _ := probeTrouble(h); trouble != "" {
+			return h
 		}
 	}
-	return false
+	return nil
+}
+
+// blameProbe continues the headline with the error of that host, and adds its step. It reports whether there is one.
+func (d shardDiagnosis) blameProbe(f *Finding, conjunction string) bool {
+	h := d.troubledCandidate()
+	if h == nil {
+		return false
+	}
+	trouble, step := probeTrouble(h)
+	f.Headline += conjunction + trouble
+	f.names = []string{string(h.Host)}
+	f.step("%s", step)
+	return true
 }
 
 // quoteProbes adds the errors that the headline lacks.

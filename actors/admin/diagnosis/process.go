@@ -8,42 +8,43 @@ import (
 	"fencepost/actors/admin/survey"
 )
 
-// checkSilentParts adds the actors that have not answered the survey.
-func (all *findings) checkSilentParts(s *survey.Survey) {
-	if s.LoopsError != "" {
-		f := all.add(ClientsWait, AboutPools, "", "An event loop is stuck or overloaded")
-		f.fact("The pools are incomplete: %s.", s.LoopsError)
+// findSilentParts adds the actors that have not answered the survey.
+func findSilentParts(c *check) {
+	if c.IsDraining { // At the end of a shutdown, the actors stop before the status page does.
+		return
+	}
+	if c.LoopsError != "" {
+		f := c.add(ClientsWait, AboutPools, "", "An event loop is stuck or overloaded")
+		f.fact("The pools are incomplete: %s.", c.LoopsError)
 		f.step("Read SHOW LOOPS and Fencepost's log, and check the load of this machine.")
 	}
-	if s.FleetError != "" {
-		all.add(Degraded, AboutFleet, "", "The part of Fencepost that tracks the fleet does not answer").step("Read Fencepost's log.")
+	if c.FleetError != "" {
+		c.add(Degraded, AboutFleet, "", "The part of Fencepost that tracks the fleet does not answer").step("Read Fencepost's log.")
 	}
-	for _, sh := range s.Shards {
+	for _, sh := range c.Shards {
 		if sh.Row == nil {
-			f := all.add(Outage, AboutShards, sh.Name, "Shard "+sh.Name+" does not answer")
+			f := c.add(Outage, AboutShards, sh.Name, "Shard "+sh.Name+" does not answer")
 			f.fact("The part of Fencepost that tracks this shard did not answer in time, so its state is unknown.")
 			f.step("Read Fencepost's log.")
 		}
 	}
 }
 
-// checkProcess adds what is wrong with this process itself.
-func (all *findings) checkProcess(s *survey.Survey) {
-	if !s.IsDraining { // At the end of a shutdown, the actors stop before the status page does.
-		all.checkSilentParts(s)
-	}
-	if s.IsDraining && !hasStandIn(s.Fleet) { // Otherwise it is routine, which noteMembers reports.
-		f := all.add(ClientsWait, AboutHolders, "", "This process is draining")
-		if s.ServesAlone {
+func findDraining(c *check) {
+	if c.IsDraining && !hasStandIn(c.Fleet) { // Otherwise it is routine, which findShutdowns reports.
+		f := c.add(ClientsWait, AboutHolders, "", "This process is draining")
+		if c.ServesAlone {
 			f.Urgency = Planned
 			f.fact("No other process is ready, so it serves all clients until the work that is under way is done.")
 		}
-		f.isShutdown = true
 		f.isSeenByAll = true
 		f.step("Wait for it to end, which can take drain_linger and drain_timeout. On its Unix socket, SHOW CLIENTS lists who is still connected.")
 	}
-	if s.IsSuspended {
-		f := all.add(ClientsWait, AboutPools, "", "This process is suspended, so all its clients wait")
+}
+
+func findSuspension(c *check) {
+	if c.IsSuspended {
+		f := c.add(ClientsWait, AboutPools, "", "This process is suspended, so all its clients wait")
 		f.step("Find out who ran SUSPEND, because maintenance may be under way. When it is over, RESUME lets the clients go on.")
 	}
 }

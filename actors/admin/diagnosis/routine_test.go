@@ -15,11 +15,11 @@ import (
 func TestTwoRestartsOfThePrimaryAreRoutine(t *testing.T) {
 	t.Parallel()
 	s := fleetSeenBy(1, 3, nil)
-	var sh survey.Shard
+	s.Shards = shardsOf(&shard.Row{})
+	sh := &s.Shards[0]
 	for _, want := range []int{0, 0, 1} {
 		sh.Stories = append(sh.Stories, story.Story{Elected: s.At})
-		var found findings
-		found.checkOutages(&sh, s)
+		found := foundBy(s, "repeated outages")
 		if len(found) != want {
 			t.Errorf("%d restarts: %d findings", len(sh.Stories), len(found))
 		}

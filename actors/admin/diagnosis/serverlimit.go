@@ -1,7 +1,6 @@
 package diagnosis
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -18,33 +17,39 @@ var fleetRemedies = map[string]string{
 	pgerr.LimitOfServer:   "set fleet_max_server_connections below the limit on every member",
 }
 
-// shareServerLimits advises on the whole fleet. fleet is nil without one.
-func (all *findings) shareServerLimits(fleet *cluster.Description) {
-	if fleet == nil {
+// adviseOnServerLimit replaces the advice of an error that a pool has got, which knows nothing of the other members.
+func (c *check) adviseOnServerLimit(f *Finding, limit string) {
+	if c.sharesLimit(limit) {
+		f.Steps = []string{findWhoUsesUp(limit)}
+		c.adviseOnSharedLimit(f, limit)
+	}
+}
+
+func (c *check) sharesLimit(limit string) bool {
+	return fleetRemedies[limit] != "" && c.Fleet != nil && c.Fleet.Alive > 1
+}
+
+// adviseOnSharedLimit advises on the whole fleet. limit is "" if the finding is about none.
+func (c *check) adviseOnSharedLimit(f *Finding, limit string) {
+	if !c.sharesLimit(limit) {
 		return
 	}
-	alive := slices.DeleteFunc(slices.Clone(fleet.Members), func(m cluster.MemberRow) bool { return m.State != cluster.Alive })
-	if len(alive) < 2 {
-		return
-	}
-	busiest := slices.MaxFunc(alive, func(a, b cluster.MemberRow) int { return cmp.Compare(a.Servers, b.Servers) })
+	var busiest cluster.MemberRow
 	var total uint32
-	for i := range alive {
-		total += alive[i].Servers
-	}
-	for _, f := range *all {
-		remedy := fleetRemedies[f.limit]
-		if remedy == "" {
+	for _, m := range c.Fleet.Members {
+		if m.State != cluster.Alive {
 			continue
 		}
-		f.leadWithFact(fmt.Sprintf("All members share %s with direct sessions, and idle connections count too. "+
-			"The fleet's own pools have %d, for all users and servers together. Member %s has the most: %d.", f.limit, total, busiest.Member, busiest.Servers))
-		if !f.limitsProbe { // That finding has this step already, and says whether to promote.
-			f.Steps = []string{findWhoUsesUp(f.limit)}
+		total += m.Servers
+		if busiest.Member == "" || m.Servers > busiest.Servers {
+			busiest = m
 		}
-		f.step("If the pools use it up, see SHOW POOLS on the console of member %s. Then %s, and run RELOAD FLEET.", busiest.Member, remedy)
-		f.step("Do not restart the members that work, and do not run RECONNECT: they may not get their connections back.")
 	}
+	f.leadWithFact(fmt.Sprintf("All members share %s with direct sessions, and idle connections count too. "+
+		"The fleet's own pools have %d, for all users and servers together. Member %s has the most: %d.", limit, total, busiest.Member, busiest.Servers))
+	f.consoleAt = busiest.Member
+	f.step("If the pools use it up, see SHOW POOLS on the console of member %s. Then %s, and run RELOAD FLEET.", busiest.Member, fleetRemedies[limit])
+	f.step("Do not restart the members that work, and do not run RECONNECT: they may not get their connections back.")
 }
 
 func findWhoUsesUp(limit string) string {
@@ -55,11 +60,6 @@ func findWhoUsesUp(limit string) string {
 
 // limitOfProbe is the limit at which a host refuses its monitor, or "".
 func limitOfProbe(h *shard.HostRow) string { return pgerr.LimitReached(h.MonitorCode, h.MonitorErr) }
-
-func (f *Finding) noteLimitOfProbe(h *shard.HostRow) {
-	f.limit = limitOfProbe(h)
-	f.limitsProbe = f.limit != ""
-}
 
 // isPrimaryFull reports whether the primary that other members use has no connection left for this one.
 func (d shardDiagnosis) isPrimaryFull() bool {

@@ -22,17 +22,17 @@ var risks = map[string]string{
 	"hosts": "A member cannot follow a failover to a server that it does not list, and may write to a server that the others do not use.",
 }
 
-// checkSettings adds one finding for all differences, since they usually have one cause. The most dangerous one has the headline.
-func (all *findings) checkSettings(d *cluster.Description, now time.Time) {
-	differences := slices.DeleteFunc(slices.Clone(d.Differences), func(d drift.Difference) bool { return drift.IsLocal(d.Key) })
+// findDifferences adds one finding for all of them, since they usually have one cause. The most dangerous one has the headline.
+func findDifferences(c *check) {
+	differences := slices.DeleteFunc(slices.Clone(c.Fleet.Differences), func(d drift.Difference) bool { return drift.IsLocal(d.Key) })
 	if len(differences) == 0 {
 		return
 	}
 	slices.SortStableFunc(differences, func(a, b drift.Difference) int {
-		return cmp.Or(cmp.Compare(weigh(a, now), weigh(b, now)), cmp.Compare(weighOnceSettled(a), weighOnceSettled(b)))
+		return cmp.Or(cmp.Compare(weigh(a, c.At), weigh(b, c.At)), cmp.Compare(weighOnceSettled(a), weighOnceSettled(b)))
 	})
 	first := differences[0]
-	f := all.add(weigh(first, now), AboutFleet, "", "The members' settings differ: "+tellDifference(first))
+	f := c.add(weigh(first, c.At), AboutFleet, "", "The members' settings differ: "+tellDifference(first))
 	f.isSeenByAll = true
 	if first.RisksData() {
 		f.fact("%s", cmp.Or(risks[first.Setting()], "The members can disagree about which server or database gets the writes."))
@@ -89,50 +89,42 @@ func tellDifference(d drift.Difference) string {
 	return boundedLine(strings.TrimPrefix(d.Key, "fencepost.") + " is " + strings.Join(parts, ", but "))
 }
 
-// checkJoining runs after checkFleet. It takes over the finding about missing members if it knows why they are missing.
-func (all *findings) checkJoining(d *cluster.Description) {
-	peers := map[cluster.ObstacleCause][]string{}
-	var otherName string
-	for _, o := range d.Obstacles {
-		peers[o.Cause] = append(peers[o.Cause], namePeer(d, o))
-		otherName = cmp.Or(otherName, o.Name)
-	}
-	if at := peers[cluster.OtherKey]; at != nil {
-		f := all.addObstacle("secret_key", "The fleet's secret_key differs from that of "+listNames(at)+", so they cannot join")
-		f.fact("The network works: messages with this fleet's name arrive, but they have another key, or only one side has a key.")
-		f.step("Compare secret_key on both sides, for example by sha256sum of the key files. Copy the key that most members have to the others, " +
-			"and run RELOAD there. They then join by themselves.")
-		f.blameFewer(d, at, "secret_key", "run RELOAD")
-		all.explainMissing(f)
-	}
-	if at := peers[cluster.OtherName]; at != nil {
-		f := all.addObstacle("fleet name", fmt.Sprintf("The fleet's name is %q, but %.63q at %s, so they cannot join", d.Name, otherName, listNames(at)))
-		f.step("If both belong to one fleet, give them the same name in [fleet], and restart the one that you have changed. Otherwise correct its join.")
-		if f.blameFewer(d, at, "fleet name", "restart Fencepost") {
-			f.fact("The name in [fleet] is %q on %s, but %.63q at %s.", d.Name, ownName(d), otherName, listNames(at))
-			f.step("If it belongs to another fleet, correct join instead.")
-		}
-		all.explainMissing(f)
-	}
-	for _, twins := range d.Twins {
-		f := all.add(Degraded, AboutFleet, "", "In this fleet, "+boundedLine(twins))
-		f.isSeenByAll = true
-		f.step("Give each process its own member and peer_id in [fleet], and restart those that you have changed.")
-	}
-
-	// The other obstacles are harmless while nobody is missing, since join may list addresses that are no longer in use.
-	i := slices.IndexFunc(*all, isAboutMissing)
-	if i < 0 {
+func findOtherKey(c *check) {
+	at := peersWith(c.Fleet, cluster.OtherKey)
+	if at == nil {
 		return
 	}
-	missing := (*all)[i]
-	if at := peers[cluster.NotOurs]; at != nil {
-		missing.fact("Connections to %s are accepted, but not answered as a member of the fleet %q would.", listNames(at), d.Name)
-		missing.step("Compare name and secret_key in [fleet] on both sides, and check that join has the members' fleet ports.")
+	f := c.add(Unsafe, AboutFleet, "", "The fleet's secret_key differs from that of "+listNames(at)+", so they cannot join")
+	f.key = "secret_key"
+	f.fact("The network works: messages with this fleet's name arrive, but they have another key, or only one side has a key.")
+	f.step("Compare secret_key on both sides, for example by sha256sum of the key files. Copy the key that most members have to the others, " +
+		"and run RELOAD there. They then join by themselves.")
+	f.blameFewer(c.Fleet, at, "secret_key", "run RELOAD")
+	c.tellOfSplit(f)
+}
+
+func findOtherName(c *check) {
+	d := c.Fleet
+	first := slices.IndexFunc(d.Obstacles, func(o cluster.Obstacle) bool { return o.Cause == cluster.OtherName })
+	if first < 0 {
+		return
 	}
-	if names := peers[cluster.NoAddress]; names != nil {
-		missing.fact("In join, %s cannot be resolved.", listNames(names))
-		missing.Steps = slices.Insert(missing.Steps, 0, "Correct join in [fleet] and run RELOAD, or check DNS on this machine.")
+	at, otherName := peersWith(d, cluster.OtherName), d.Obstacles[first].Name
+	f := c.add(Unsafe, AboutFleet, "", fmt.Sprintf("The fleet's name is %q, but %.63q at %s, so they cannot join", d.Name, otherName, listNames(at)))
+	f.key = "fleet name"
+	f.step("If both belong to one fleet, give them the same name in [fleet], and restart the one that you have changed. Otherwise correct its join.")
+	if f.blameFewer(d, at, "fleet name", "restart Fencepost") {
+		f.fact("The name in [fleet] is %q on %s, but %.63q at %s.", d.Name, ownName(d), otherName, listNames(at))
+		f.step("If it belongs to another fleet, correct join instead.")
+	}
+	c.tellOfSplit(f)
+}
+
+func findTwins(c *check) {
+	for _, twins := range c.Fleet.Twins {
+		f := c.add(Degraded, AboutFleet, "", "In this fleet, "+boundedLine(twins))
+		f.isSeenByAll = true
+		f.step("Give each process its own member and peer_id in [fleet], and restart those that you have changed.")
 	}
 }
 
@@ -147,7 +139,7 @@ func (f *Finding) blameFewer(d *cluster.Description, peers []string, setting, ap
 	them := listNames(peers)
 	switch {
 	case d.Alive > max(len(peers), d.Size-d.Alive): // Several processes can be behind one IP address.
-		f.Kind = outsiderKind + setting
+		f.key = outsiderKind + setting
 		f.Headline = fmt.Sprintf("The %s is wrong on %s, which cannot join the fleet", setting, them)
 		f.fact("Fencepost is running there and may be serving clients, so do not DISMISS it.")
 		f.Steps = []string{fmt.Sprintf("On %s, set the %s that the other %d members have, and %s there. Change nothing on the others.", them, setting, d.Alive, apply)}
@@ -161,39 +153,29 @@ func (f *Finding) blameFewer(d *cluster.Description, peers []string, setting, ap
 }
 
 // isAboutOutsider reports whether the members that have the finding only witness that another process cannot join.
-func (f *Finding) isAboutOutsider() bool { return strings.HasPrefix(f.Kind, outsiderKind) }
+func (f *Finding) isAboutOutsider() bool { return strings.HasPrefix(f.key, outsiderKind) }
 
-// namePeer adds the name of a member that was at that address.
-func namePeer(d *cluster.Description, o cluster.Obstacle) string {
-	for i := range d.Members {
-		if m := &d.Members[i]; m.Address == o.Peer {
-			return fmt.Sprintf("%s (%s)", m.Member, o.Peer)
+// peersWith returns the addresses that have this obstacle, each with the name of a member that was there.
+func peersWith(d *cluster.Description, cause cluster.ObstacleCause) (peers []string) {
+	for _, o := range d.Obstacles {
+		at := slices.IndexFunc(d.Members, func(m cluster.MemberRow) bool { return m.Address == o.Peer })
+		switch {
+		case o.Cause != cause:
+		case at >= 0:
+			peers = append(peers, fmt.Sprintf("%s (%s)", d.Members[at].Member, o.Peer))
+		default:
+			peers = append(peers, o.Peer)
 		}
 	}
-	return o.Peer
+	return peers
 }
 
-func (all *findings) addObstacle(kind, headline string) *Finding {
-	f := all.add(Unsafe, AboutFleet, "", headline)
-	f.Kind = kind
-	return f
-}
-
-const missingMembers = "missing members"
-
-func isAboutMissing(f *Finding) bool { return f.Kind == missingMembers }
-
-// explainMissing replaces the finding about missing members, whose steps blame the network.
-func (all *findings) explainMissing(cause *Finding) {
-	cause.step("Until then, promote nothing and put off switchovers: neither side hears of the other's failovers.")
-	i := slices.IndexFunc(*all, isAboutMissing)
-	if i < 0 {
-		return
+// tellOfSplit says what follows if members cannot join. The finding about missing members, which blames the network, is hidden then.
+func (c *check) tellOfSplit(f *Finding) {
+	f.step("Until then, promote nothing and put off switchovers: neither side hears of the other's failovers.")
+	if isCutOff(c.Fleet) {
+		f.Facts = append(c.whereWritesGo(), f.Facts...)
+	} else if len(missingMembers(c.Fleet)) > 0 {
+		f.fact("%s.", countMembers(c.Fleet))
 	}
-	missing := (*all)[i]
-	cause.Urgency = min(cause.Urgency, missing.Urgency)
-	if missing.Urgency != CutOff {
-		cause.fact("%s.", missing.Headline)
-	}
-	*all = slices.Delete(*all, i, i+1)
 }

@@ -9,9 +9,11 @@ import (
 
 	"fencepost/actors/admin/prose"
 	"fencepost/actors/admin/survey"
+	"fencepost/actors/lane/pool"
 	"fencepost/actors/monitor"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/health"
+	"fencepost/actors/shard/story"
 	"fencepost/cluster/readiness"
 	"fencepost/internal/role"
 )
@@ -25,9 +27,10 @@ const (
 // shardDiagnosis finds what is wrong with one shard.
 type shardDiagnosis struct {
 	*shard.Row
-	survey *survey.Survey
-	found  *findings
-	now    time.Time
+	check   *check
+	now     time.Time
+	stories []story.Story
+	queue   survey.Queue
 	// isCutOff is set if this member hears too little of its fleet to know that a server is down.
 	isCutOff bool
 	// reachedBy are the other members that have just had an answer from the primary.
@@ -36,46 +39,57 @@ type shardDiagnosis struct {
 	theirPrimary role.Host
 }
 
-// checkShard adds the findings of a shard. It runs after checkFleet.
-func (all *findings) checkShard(described *survey.Shard, s *survey.Survey) {
-	if described.Row == nil { // checkSilentParts reports that.
-		return
+// readShards leaves out those that have not answered, which findSilentParts reports.
+func readShards(s *survey.Survey) (all []shardDiagnosis) {
+	cutOff := isCutOff(s.Fleet)
+	for i := range s.Shards {
+		if sh := &s.Shards[i]; sh.Row != nil {
+			d := shardDiagnosis{Row: sh.Row, now: s.At, stories: sh.Stories, queue: sh.Queue, isCutOff: cutOff}
+			d.reachedBy, d.theirPrimary = primaryOfOthers(s, sh)
+			all = append(all, d)
+		}
 	}
-	d := shardDiagnosis{Row: described.Row, found: all, now: s.At, survey: s}
-	d.isCutOff = slices.ContainsFunc(*all, func(f *Finding) bool { return f.Urgency == CutOff })
-	d.reachedBy, d.theirPrimary = primaryOfOthers(s, described)
-	d.lostCommits()
-	before := len(*all)
-	if d.hasWrongHosts() {
-		d.wrongHosts()
-	} else {
-		d.primary()
-		d.lostRoute()
-		blamePrimary((*all)[before:], described, s)
-	}
-	stopsClients := d.View.Elected == "" || !d.View.Unanswered.IsZero() || d.detour() != nil
-	if stopsClients && len(*all) > before {
-		(*all)[len(*all)-1].stopsShard = true
-	}
-	oldPrimary := d.failover(described.Stories)
-	if !d.noteStandbysMove(lastMove(described.Stories)) {
-		d.remainingHints()
-	}
-	for i := range d.Hosts {
-		d.farBehind(&d.Hosts[i])
-		if d.Hosts[i].Host != oldPrimary {
-			before = len(*all)
-			d.silentHost(&d.Hosts[i])
-			blameHost((*all)[before:], d.Name, &d.Hosts[i])
-			for _, f := range (*all)[before:] {
-				f.stopsReads = !d.Hosts[i].Elected
-			}
+	return all
+}
+
+func eachShard(find func(shardDiagnosis)) func(*check) {
+	return func(c *check) {
+		for _, d := range c.shards {
+			d.check = c
+			find(d)
 		}
 	}
 }
 
+func eachHost(find func(shardDiagnosis, *shard.HostRow)) func(*check) {
+	return eachShard(func(d shardDiagnosis) {
+		for i := range d.Hosts {
+			find(d, &d.Hosts[i])
+		}
+	})
+}
+
+// rowOf returns nil for a shard that is unknown or has not answered.
+func (c *check) rowOf(name string) *shard.Row {
+	if at := slices.IndexFunc(c.shards, func(d shardDiagnosis) bool { return d.Name == name }); at >= 0 {
+		return c.shards[at].Row
+	}
+	return nil
+}
+
 func (d shardDiagnosis) add(urgency Urgency, predicate string) *Finding {
-	return d.found.add(urgency, AboutShards, d.Name, "Shard "+d.Name+" "+predicate)
+	return d.check.add(urgency, AboutShards, d.Name, "Shard "+d.Name+" "+predicate)
+}
+
+// addStop is add for what keeps all clients of the shard waiting.
+func (d shardDiagnosis) addStop(urgency Urgency, predicate string) *Finding {
+	f := d.add(urgency, predicate)
+	for _, p := range d.check.Pools {
+		if p.Spec != nil && p.Spec.Shard == d.Name {
+			f.clients += p.Stall.Clients + p.Servers[pool.Leased]
+		}
+	}
+	return f
 }
 
 // serves reports whether nothing keeps a shard's clients from its servers.
@@ -93,52 +107,57 @@ func withheldPrimary(r *shard.Row) string {
 	return string(r.Hosts[i].Host)
 }
 
-func (d shardDiagnosis) primary() {
+func (d shardDiagnosis) lacksReplicas() bool { return ReplicasOnly(d.Row) && len(d.View.Standbys) == 0 }
+
+func findNoWrites(d shardDiagnosis) {
 	switch {
+	case d.lacksReplicas():
+		f := d.addStop(Outage, "has no standby that is available for reads")
+		f.step("Read each host's note in SHOW REPLICATION.")
+		d.addHint(f)
 	case ReplicasOnly(d.Row):
-		if len(d.View.Standbys) == 0 {
-			d.add(Outage, "has no standby that is available for reads").step("Read each host's note in SHOW REPLICATION.")
-		}
 	case d.Held.Contested():
 		d.twoPrimaries()
 	case d.Held.Candidate != "":
 		d.barredCopy()
 	case withheldPrimary(d.Row) != "":
-		f := d.add(Outage, "has stopped writes to its primary")
+		f := d.addStop(Outage, "has stopped writes to its primary")
 		f.fact("%s gets no writes: %s.", withheldPrimary(d.Row), d.View.Explanation.Tell(d.now))
 		step := "Finish the switchover if one is under way."
-		if d.survey.Fleet != nil {
+		if d.check.Fleet != nil {
 			step += " Otherwise look for missing members in SHOW FLEET."
 		}
 		f.step("%s", cmp.Or(Hint(d.Row), step))
-	case d.View.Elected == "":
-		d.noPrimary()
+	case d.View.Elected != "":
+	case d.View.Reader != "":
+		d.readOnlyPrimary(d.View.Reader)
 	default:
-		if d.View.ServesReadOnly {
-			d.readOnlyPrimary(d.View.Elected)
-		}
-		d.severalWriters()
-		d.doubt()
+		f := d.addStop(Outage, "has no primary")
+		d.noPrimary(f)
+		d.comparePrimary(f)
 	}
 }
+
+// sendsWrites reports whether a primary is elected, and no hold keeps the writes from it.
+func (d shardDiagnosis) sendsWrites() bool { return d.View.Elected != "" && d.Held.Candidate == "" }
 
 // detour returns the members that have the primary which this one has lost, or nil.
 func (d shardDiagnosis) detour() *readiness.Detour {
-	i := slices.IndexFunc(d.survey.Readiness.Detours, func(detour readiness.Detour) bool { return detour.Shard == d.Name })
+	i := slices.IndexFunc(d.check.Readiness.Detours, func(detour readiness.Detour) bool { return detour.Shard == d.Name })
 	if i < 0 {
 		return nil
 	}
-	return &d.survey.Readiness.Detours[i]
+	return &d.check.Readiness.Detours[i]
 }
 
-func (d shardDiagnosis) lostRoute() {
+func findLostRoute(d shardDiagnosis) {
 	detour := d.detour()
 	if detour == nil {
 		return
 	}
 	writer := detour.Writers[0].Name
-	f := d.add(LostRoute, "has a primary that "+writer+" can use and this member cannot")
-	f.Kind = "lost route"
+	f := d.addStop(LostRoute, "has a primary that "+writer+" can use and this member cannot")
+	f.key = "lost route"
 	d.tellAddresses(f)
 	d.tellDetour(f)
 	d.blameProbe(f, ", because ")
@@ -147,6 +166,7 @@ func (d shardDiagnosis) lostRoute() {
 		f.step("If the shard's hosts setting lacks the server at %s, add it and run RELOAD.", d.theirPrimary)
 	}
 	f.step(stopIfRepairIsSlow)
+	d.comparePrimary(f)
 }
 
 const stopIfRepairIsSlow = "If the repair takes long, stop this member, so that its connected clients move too."
@@ -156,17 +176,23 @@ func (d shardDiagnosis) tellDetour(f *Finding) {
 		return
 	}
 	ready := "It stays ready, because no member with that primary serves everything that this one does."
-	if d.survey.Readiness.Unready {
+	if d.check.Readiness.Unready {
 		ready = "Its /readyz returns 503."
 	}
 	f.fact("This member refuses the logins that need that primary, so that they try another member. %s", ready)
+}
+
+func findReadOnlyPrimary(d shardDiagnosis) {
+	if d.sendsWrites() && d.View.ServesReadOnly {
+		d.readOnlyPrimary(d.View.Elected)
+	}
 }
 
 func (d shardDiagnosis) readOnlyPrimary(host string) {
 	f := d.add(Outage, "takes no writes, because its primary "+host+" is set to read-only")
 	f.fact("The server runs and is not a standby, but default_transaction_read_only is on.")
 	if d.View.Hint != "" {
-		f.step("%s", Hint(d.Row))
+		d.addHint(f)
 	}
 	f.step("Find out who set it, and why. It may protect a disk that is nearly full, or be part of a switchover. " +
 		"The column sourcefile of pg_settings says where it is set.")
@@ -175,6 +201,7 @@ func (d shardDiagnosis) readOnlyPrimary(host string) {
 	if len(d.Hosts) > 1 {
 		f.step("Promote nothing: the primary is running.")
 	}
+	d.addHint(f)
 }
 
 func (d shardDiagnosis) nameBestStandby(f *Finding) {
@@ -183,8 +210,8 @@ func (d shardDiagnosis) nameBestStandby(f *Finding) {
 	}
 }
 
-func (d shardDiagnosis) severalWriters() {
-	if len(Writers(d.Row)) < 2 {
+func findSeveralWriters(d shardDiagnosis) {
+	if !d.sendsWrites() || len(Writers(d.Row)) < 2 {
 		return
 	}
 	var names []string
@@ -196,11 +223,12 @@ func (d shardDiagnosis) severalWriters() {
 	}
 	f := d.add(Outage, "has more than one writable server")
 	f.fact("Fencepost writes only to the primary %s. Clients that bypass it can also write to %s.", d.View.Elected, strings.Join(names, " and "))
-	if d.View.Hint != "" {
-		f.step("%s", Hint(d.Row))
-		return
+	if d.View.Hint == "" {
+		f.step("Stop all writable servers but the primary. Save their data before you rewind them: they may have commits that the primary lacks.")
 	}
-	f.step("Stop all writable servers but the primary. Save their data before you rewind them: they may have commits that the primary lacks.")
+	if hostOfHint(d.Row) == nil {
+		d.addHint(f)
+	}
 }
 
 // isAliasOfPrimary reports whether a host is the primary, perhaps under a second address.
@@ -208,11 +236,28 @@ func (d shardDiagnosis) isAliasOfPrimary(h *shard.HostRow) bool {
 	return slices.ContainsFunc(d.Hosts, func(other shard.HostRow) bool { return other.Elected && other.Last.SameServer(h.Last) })
 }
 
-func (d shardDiagnosis) doubt() {
-	if serves(d.Row) {
-		return
+// findSilentPrimary is for a primary that leaves its monitor without an answer, which stops all clients of the shard.
+func findSilentPrimary(d shardDiagnosis) {
+	if !d.View.Unanswered.IsZero() {
+		d.reportDoubt(d.addStop)
 	}
-	f := d.add(ClientsWait, "is not sure that its primary works")
+}
+
+func findDoubtedPrimary(d shardDiagnosis) {
+	if d.View.Unanswered.IsZero() {
+		d.reportDoubt(d.add)
+	}
+}
+
+func (d shardDiagnosis) reportDoubt(add func(Urgency, string) *Finding) {
+	if d.sendsWrites() && !serves(d.Row) {
+		f := add(ClientsWait, "is not sure that its primary works")
+		d.doubt(f)
+		d.comparePrimary(f)
+	}
+}
+
+func (d shardDiagnosis) doubt(f *Finding) {
 	f.fact("Each write waits for a check of %s. Reason: %s.", d.View.Elected, cmp.Or(d.Doubt, d.StateReason))
 	if d.blameProbe(f, ", because ") {
 		return
@@ -242,25 +287,9 @@ func (d shardDiagnosis) doubt() {
 	}
 }
 
-// remainingHints reports a standby that is left behind, and the hint of SHOW SHARDS unless a finding has it already.
-func (d shardDiagnosis) remainingHints() {
+func findStandbyLeftBehind(d shardDiagnosis) {
 	if hint := standbyHint(d.Row); hint != "" {
-		f := d.add(Degraded, "has a standby that is left behind")
-		f.stopsReads = true
-		f.step("%s", hint)
-	}
-	hint := d.hint()
-	isTold := slices.ContainsFunc(*d.found, func(f *Finding) bool { return f.Shard == d.Name && slices.Contains(f.Steps, hint) })
-	if hint != "" && !isTold {
-		f := d.add(Degraded, "needs an operator")
-		f.step("%s", hint)
-		for i := range d.Hosts {
-			if trouble, step := probeTrouble(&d.Hosts[i]); step == hint {
-				f.Headline += ", because " + trouble
-				f.noteLimitOfProbe(&d.Hosts[i])
-				blameHost(findings{f}, d.Name, &d.Hosts[i])
-			}
-		}
+		d.add(Degraded, "has a standby that is left behind").step("%s", hint)
 	}
 }
 
@@ -275,7 +304,7 @@ func FarBehind(h *shard.HostRow) bool {
 	return h.Lag.Time >= farBehindTime || h.Lag.Bytes >= farBehindBytes || isPastLimit
 }
 
-func (d shardDiagnosis) farBehind(h *shard.HostRow) {
+func findFarBehind(d shardDiagnosis, h *shard.HostRow) {
 	if !FarBehind(h) {
 		return
 	}
@@ -303,6 +332,5 @@ func (d shardDiagnosis) farBehind(h *shard.HostRow) {
 		f.step(`To stop these reads, give the shard a limit in Fencepost's settings, such as max_lag_time = "10s", and run RELOAD;`)
 	} else {
 		f.fact("It gets no reads.")
-		f.stopsReads = true
 	}
 }

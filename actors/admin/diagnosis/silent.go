@@ -3,12 +3,10 @@ package diagnosis
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"time"
 
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/election"
-	"fencepost/actors/shard/lost"
 	"fencepost/internal/role"
 )
 
@@ -18,14 +16,15 @@ func IsSilent(h *shard.HostRow) bool {
 	return HostRole(h) == RoleUnknown && !h.Pending || h.Late && h.Age >= longSilence
 }
 
-func (d shardDiagnosis) silentHost(h *shard.HostRow) {
-	hasLostCommits := slices.ContainsFunc(d.LostCommits, func(l lost.Failover) bool { return l.From == h.Host })
-	hasOtherFinding := !serves(d.Row) || refusesProbe(h) || hasLostCommits
-	if !IsSilent(h) || hasOtherFinding {
+// findSilentHost leaves a host that refuses its monitor to findHint, and a shard that is not served to the rules about its primary.
+func findSilentHost(d shardDiagnosis, h *shard.HostRow) {
+	if !IsSilent(h) || !serves(d.Row) || refusesProbe(h) {
 		return
 	}
 	f := d.add(Degraded, fmt.Sprintf("has a host that does not answer: %s", h.Host))
+	f.names = []string{string(h.Host)}
 	d.adviseOnSilentHost(f, h)
+	d.compareHost(f, h)
 }
 
 func (d shardDiagnosis) adviseOnSilentHost(f *Finding, h *shard.HostRow) {

@@ -3,6 +3,7 @@ package diagnosis
 import (
 	"cmp"
 	"encoding/json"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -21,6 +22,8 @@ type Summary struct {
 	// LeftOut counts the findings that did not fit.
 	LeftOut int
 	Console survey.Console
+	// NamesConsoles is false for version 0.5, whose findings lack ConsoleAt.
+	NamesConsoles bool
 }
 
 // Told is the part of a Finding that travels.
@@ -33,6 +36,7 @@ type Told struct {
 	Clients               int
 	LocalCause            string
 	QueueHead, SoleWaiter string `json:",omitempty"`
+	ConsoleAt             string `json:",omitempty"`
 
 	// loginToTry is zero unless a trial could show that the cause is at this member.
 	loginToTry survey.Login
@@ -46,16 +50,16 @@ const (
 
 // Summarize leaves out what each member sees for itself, and all that can contain SQL or clients' data.
 func Summarize(s *survey.Survey) Summary {
-	summary := Summary{Console: s.Console}
+	summary := Summary{Console: s.Console, NamesConsoles: true}
 	others := readOthers(s)
-	for _, f := range checkMember(withoutData(s), others) {
+	for _, f := range checkMember(withoutData(s), others, rules) {
 		// A draining member ends sessions on purpose.
-		if f.isSeenByAll || s.IsDraining && f.isOfErrors {
+		if f.isSeenByAll || s.IsDraining && f.example != nil {
 			continue
 		}
-		told := Told{Kind: f.Kind, Shard: f.Shard, Urgency: f.Urgency, Subject: f.Subject,
+		told := Told{Kind: f.key, Shard: f.Shard, Urgency: f.Urgency, Subject: f.Subject,
 			Headline: f.Headline, Facts: f.Facts, Steps: f.Steps, Clients: f.clients, LocalCause: f.localCause,
-			QueueHead: f.queueHead, SoleWaiter: f.soleWaiter}
+			QueueHead: f.queueHead, SoleWaiter: f.soleWaiter, ConsoleAt: f.consoleAt}
 		if slices.ContainsFunc(others, func(m member) bool { return !m.has(f) }) {
 			told.loginToTry = f.login
 		}
@@ -188,7 +192,7 @@ type member struct {
 func (m member) has(f *Finding) bool { return slices.ContainsFunc(m.found, f.isLike) }
 
 func (f *Finding) isLike(other *Finding) bool {
-	return f.Shard == other.Shard && f.Kind == other.Kind
+	return f.Shard == other.Shard && f.key == other.key
 }
 
 // readOthers returns the other members that are alive and share their findings.
@@ -216,9 +220,22 @@ func readMember(row *cluster.MemberRow) member {
 	m.console = summary.Console
 	for _, t := range summary.Findings {
 		t = t.bounded()
-		m.found = append(m.found, &Finding{Kind: t.Kind, Shard: t.Shard, Urgency: t.Urgency, Subject: t.Subject,
+		if !summary.NamesConsoles {
+			t.ConsoleAt = consoleInOldSteps(t.Steps)
+		}
+		m.found = append(m.found, &Finding{key: t.Kind, Shard: t.Shard, Urgency: t.Urgency, Subject: t.Subject,
 			Headline: t.Headline, Facts: t.Facts, Steps: t.Steps, clients: t.Clients, localCause: t.LocalCause,
-			queueHead: t.QueueHead, soleWaiter: t.SoleWaiter})
+			queueHead: t.QueueHead, soleWaiter: t.SoleWaiter, consoleAt: t.ConsoleAt})
 	}
 	return m
+}
+
+var oldConsole = regexp.MustCompile(`console of member (\S+?)[.,]?(?: |$)`)
+
+// consoleInOldSteps returns the member whose console a finding of version 0.5 names, or "". Those words can no longer change.
+func consoleInOldSteps(steps []string) string {
+	if match := oldConsole.FindStringSubmatch(strings.Join(steps, " ")); match != nil {
+		return match[1]
+	}
+	return ""
 }

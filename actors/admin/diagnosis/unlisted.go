@@ -10,10 +10,14 @@ import (
 
 // This file is about a member whose hosts do not lead to the primary that the others use.
 
+// lacksPrimary is false while writes wait for an operator.
+func (d shardDiagnosis) lacksPrimary() bool {
+	return d.View.Elected == "" && !ReplicasOnly(d.Row) && !needsDecision(d.Row)
+}
+
 // lacksAddressOfPrimary is no fault in itself, because members can reach one server at different addresses.
 func (d shardDiagnosis) lacksAddressOfPrimary() bool {
-	isMissing := d.View.Elected == "" && !ReplicasOnly(d.Row) && !needsDecision(d.Row)
-	return isMissing && d.theirPrimary != "" && d.Host(d.theirPrimary).Host == ""
+	return d.lacksPrimary() && d.theirPrimary != "" && d.Host(d.theirPrimary).Host == ""
 }
 
 // hasWrongHosts reports whether no host is likely to be that primary under another address.
@@ -25,15 +29,16 @@ func (d shardDiagnosis) hasWrongHosts() bool {
 	return d.lacksAddressOfPrimary() && d.runningCandidate() == nil && !slices.ContainsFunc(d.Hosts, mayBePrimary)
 }
 
-func (d shardDiagnosis) wrongHosts() {
-	f := d.add(LostRoute, "has no primary, because none of this member's hosts leads to "+string(d.theirPrimary)+", which other members use")
+func findWrongHosts(d shardDiagnosis) {
+	if !d.hasWrongHosts() {
+		return
+	}
+	f := d.addStop(LostRoute, "has no primary, because none of this member's hosts leads to "+string(d.theirPrimary)+", which other members use")
 	d.tellAddresses(f)
 	d.tellDetour(f)
 	f.step("Compare the shard's hosts setting of this member with that of %s, and run getent hosts for each name on both machines. "+
 		"Correct DNS or /etc/hosts on this machine, or the setting. Then run RELOAD; on this process's admin console.", d.reachedBy[0])
-	if hint := d.hint(); hint != "" {
-		f.step("%s", hint)
-	}
+	d.addHint(f)
 	f.step("Promote nothing: the primary is running.")
 	f.step(stopIfRepairIsSlow)
 }

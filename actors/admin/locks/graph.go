@@ -4,7 +4,6 @@ package locks
 
 import (
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -35,12 +34,6 @@ func (p *Process) IsHidden() bool { return p.PID != 0 && p.User != "" && p.State
 
 // WaitsForStandby reports whether the process has committed, and waits for a synchronous standby.
 func (p *Process) WaitsForStandby() bool { return p.WaitEvent == "SyncRep" }
-
-// WaitsForClient reports whether the process waits to send, or has been idle for longer than its last answer needs to arrive.
-func (p *Process) WaitsForClient() bool {
-	isIdle := strings.HasPrefix(p.State, "idle") && p.WaitEvent == "ClientRead"
-	return p.WaitEvent == "ClientWrite" || isIdle && p.InState >= time.Second
-}
 
 // Graph has some processes of a server, and those that block them.
 type Graph struct {

@@ -30,8 +30,8 @@ const (
 // answerLimit is longer than the statement_timeout of prologue, so the server has sent a result or an error by then.
 const answerLimit = 3 * time.Second
 
-// ErrNoAnswer says that the login has worked, but the answer to a query has not arrived.
-var ErrNoAnswer = errors.New("the server's answer has not arrived")
+// errNoAnswer says that the login has worked, but the answer to a query has not arrived.
+var errNoAnswer = errors.New("the server's answer has not arrived")
 
 // prologue has a time limit, because the queries could themselves wait for a lock on a system catalog.
 var prologue = ownsql.Prologue + ownsql.CatalogOnly + "; SET LOCAL statement_timeout = '2s';"
@@ -173,7 +173,7 @@ func findStrongLocks(ctx context.Context, conn *side.Conn, graph *Graph) {
 
 // queryProcesses runs a statement whose rows are processes in JSON.
 func queryProcesses(ctx context.Context, conn *side.Conn, sql string) (found []*Process, _ error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, answerLimit, ErrNoAnswer)
+	ctx, cancel := context.WithTimeoutCause(ctx, answerLimit, errNoAnswer)
 	defer cancel()
 	err := conn.Query(ctx, prologue+sql, func(columns [][]byte) error {
 		p := &Process{}

@@ -38,9 +38,6 @@ type Holder struct {
 	// Wait is nil unless the server was queried about the holder's statement. WhyUnchecked is set if that has failed.
 	Wait         *ServerWait `json:",omitempty"`
 	WhyUnchecked string      `json:",omitempty"`
-	// ServerAwaitsUs is set if the server was idle or waited to send during the holder's Silence.
-	// CheckHangs is set if the check has logged in, and then got no answer itself.
-	ServerAwaitsUs, CheckHangs bool `json:",omitempty"`
 }
 
 // holders asks who holds server connections here; the oldest first. With an error some loops are missing.

@@ -2,7 +2,6 @@ package survey
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"sync"
@@ -49,15 +48,14 @@ type checkedServer struct {
 
 // lockReport is the immutable result of a check.
 type lockReport struct {
-	asked, ended time.Time
-	err          error
-	waits        map[uint32]*ServerWait // by the holder's server process
+	ended time.Time
+	err   error
+	waits map[uint32]*ServerWait // by the holder's server process
 }
 
 // ServerWait is what the server has said about the statement of a holder.
 type ServerWait struct {
 	query      string // the holder's at that time
-	awaitsUs   bool
 	ForLock    bool
 	IsAdvisory bool // the lock is an advisory one
 	ForStandby bool
@@ -117,13 +115,10 @@ func (h *Holder) noteLocks(report *lockReport) {
 		h.WhyUnchecked = "the server has not answered yet"
 	case report.err != nil:
 		h.WhyUnchecked = fmt.Sprintf("%.300s", report.err)
-		h.CheckHangs = errors.Is(report.err, locks.ErrNoAnswer)
 	default:
 		wait := report.waits[h.ServerPID]
 		if wait != nil && wait.query == h.Query {
 			h.Wait = wait.aged()
-			// An earlier report can be about another run of the statement, or about an answer that was still flowing.
-			h.ServerAwaitsUs = wait.awaitsUs && h.Silence > time.Since(report.asked)+frontend.LongWait/2
 		}
 	}
 }
@@ -183,7 +178,7 @@ func (c *LockChecks) check(ops Process, active []Holder) *lockReport {
 		return &lockReport{err: err}
 	}
 	waits, err := serverWaits(ops, graph, active, asked)
-	return &lockReport{asked: asked, waits: waits, err: err}
+	return &lockReport{waits: waits, err: err}
 }
 
 func (c *LockChecks) finish(server *checkedServer, report *lockReport) {

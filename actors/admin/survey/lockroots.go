@@ -81,7 +81,6 @@ func serverWaits(ops Process, graph *locks.Graph, active []Holder, asked time.Ti
 		}
 		waits[p.PID] = &ServerWait{query: h.Query, ForLock: len(p.Blockers) > 0, ForStandby: p.WaitsForStandby(), Root: describe(graph.Root(p.PID))}
 		waits[p.PID].IsAdvisory = p.WaitEvent == "advisory"
-		waits[p.PID].awaitsUs = p.WaitsForClient()
 		for _, ahead := range graph.Ahead(p.PID) {
 			waits[p.PID].Ahead = append(waits[p.PID].Ahead, describe(ahead))
 		}

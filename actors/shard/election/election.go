@@ -156,6 +156,9 @@ type Last struct {
 	Answers []role.Observation
 }
 
+// WhyStarted is View.Why until the first election.
+const WhyStarted = "started"
+
 // New starts an election that has learnt a record, as by Learnt. The effects of that come with those of the first Step.
 func New(now time.Time, cfg Config, hosts []HostConfig, record known.Record, last Last) *Machine {
 	m := &Machine{cfg: cfg, view: last.View, now: now, sources: &Sources{}, started: now, askingSince: now}
@@ -174,7 +177,7 @@ func New(now time.Time, cfg Config, hosts []HostConfig, record known.Record, las
 		}
 		m.restore(last.View)
 	}
-	m.reason("started")
+	m.reason(WhyStarted)
 	m.settle()
 	m.hosts.keepNamed(last.Answers)
 	return m

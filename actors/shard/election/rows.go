@@ -85,6 +85,7 @@ func (m *Machine) Explain(now time.Time) (facts role.Facts) {
 			f = role.Fact{At: h.rec.Evidence().Asked, Why: "it is writable"}
 		}
 		f.Why = fmt.Sprintf("%s: %s", h.Host, f.Why)
+		f.IsRestated = true
 		facts = append(facts, f)
 	}
 	if o, ok := Latest(m.OnFloor()); ok && m.elected == nil && o.Verdict == role.InRecovery {

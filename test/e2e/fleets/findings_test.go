@@ -85,8 +85,7 @@ func TestOthersExplainAFullPool(t *testing.T) {
 	for range 3 {
 		begin(t, l.Members[1], "SELECT pg_sleep(600)")
 	}
-	othersLeadWith(t, l, "On m2: Clients of database transaction wait: the pool is held by slow queries", "!pg_sleep",
-		`1. The settings differ: default_pool_size is "1" on m2`, "!The members' settings differ")
+	othersLeadWith(t, l, "On m2: Clients of database transaction wait: the pool is held by slow queries", "!pg_sleep", "!The members' settings differ")
 	Freeze(t, l.Members[1])
 	othersLeadWith(t, l, "The fleet has 2 of 3 members", "!slow queries")
 	Must(t, l.Members[1].Kill())
