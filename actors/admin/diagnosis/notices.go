@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -46,6 +47,19 @@ func findShutdowns(c *check) {
 	f := c.found.addNotice("A shutdown is under way on " + listNames(distinct(draining)))
 	f.fact("That is part of a restart or an upgrade. Clients move to the other members.")
 	f.fact("It can take drain_linger and drain_timeout. On that member's Unix socket, SHOW CLIENTS lists who is still connected.")
+}
+
+// findStoppedMembers reports a fleet below fleet_size whose absent members are known to write no more, and so are not missing.
+func findStoppedMembers(c *check) {
+	d := c.Fleet
+	if d.Alive == 0 || d.Alive+len(missingMembers(d)) >= d.Size { // A member that has just started does not count itself yet.
+		return
+	}
+	f := c.found.addNotice(fmt.Sprintf("The fleet has %d of %d members, because others have stopped", d.Alive, d.Size))
+	if left := membersWhere(d, func(m *cluster.MemberRow) bool { return m.State == cluster.Left }); left != nil {
+		f.fact("Lately stopped, crashed or dismissed: %s.", listNames(left))
+	}
+	f.fact("Unless that is part of a restart, start them again, or lower fleet_size.")
 }
 
 // findOlderVersions names the members whose silence says nothing. A member that is still arriving has no version.

@@ -67,6 +67,7 @@ var rules = []rule{
 	{"routine error", findRoutineErrors},
 	{"start", findStart},
 	{"old DNS answer", inFleet(findOldDNSAnswer)},
+	{"stopped members", inFleet(findStoppedMembers)},
 }
 
 // check is one run of one rule. All but found is read from the survey once, and is shared by the rules, which must not change it.
