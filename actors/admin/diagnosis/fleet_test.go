@@ -21,3 +21,27 @@ func TestFleetBelowItsSizeIsANotice(t *testing.T) {
 	s.Fleet.Size = 1
 	has(t, Diagnose(s).Headline(), "healthy")
 }
+
+func TestOnlyAMembersOwnObstacleExplainsItsAbsence(t *testing.T) {
+	t.Parallel()
+	const address = "10.0.0.3:7946"
+	for name, c := range map[string]struct {
+		obstacles []cluster.Obstacle
+		want      string
+	}{
+		"another fleet":                {[]cluster.Obstacle{{Cause: cluster.OtherName, Peer: "10.9.9.9"}}, "no answer from m03"},
+		"another fleet on its machine": {[]cluster.Obstacle{{Cause: cluster.OtherName, Peer: "10.0.0.3"}}, "no answer from m03"},
+		"another process's key":        {[]cluster.Obstacle{{Cause: cluster.OtherKey, Peer: "10.9.9.9:7946"}}, "no answer from m03"},
+		"its key":                      {[]cluster.Obstacle{{Cause: cluster.OtherKey, Peer: address}}, "!no answer"},
+		"its fleet name":               {[]cluster.Obstacle{{Cause: cluster.OtherName, Peer: "10.0.0.3"}, {Cause: cluster.NotOurs, Peer: address}}, "!no answer"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := fleetSeenBy(1, 3, nil)
+			s.Fleet.Alive = 2
+			s.Fleet.Members[2].State = cluster.Dead
+			s.Fleet.Members[2].Address = address
+			s.Fleet.Obstacles = c.obstacles
+			has(t, headlinesOf(s), "cannot join", c.want)
+		})
+	}
+}

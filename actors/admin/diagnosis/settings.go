@@ -100,7 +100,7 @@ func findOtherKey(c *check) {
 	f.step("Compare secret_key on both sides, for example by sha256sum of the key files. Copy the key that most members have to the others, " +
 		"and run RELOAD there. They then join by themselves.")
 	f.blameFewer(c.Fleet, at, "secret_key", "run RELOAD")
-	c.tellOfSplit(f)
+	c.tellOfSplit(f, cluster.OtherKey)
 }
 
 func findOtherName(c *check) {
@@ -117,7 +117,7 @@ func findOtherName(c *check) {
 		f.fact("The name in [fleet] is %q on %s, but %.63q at %s.", d.Name, ownName(d), otherName, listNames(at))
 		f.step("If it belongs to another fleet, correct join instead.")
 	}
-	c.tellOfSplit(f)
+	c.tellOfSplit(f, cluster.OtherName)
 }
 
 func findTwins(c *check) {
@@ -170,8 +170,14 @@ func peersWith(d *cluster.Description, cause cluster.ObstacleCause) (peers []str
 	return peers
 }
 
-// tellOfSplit says what follows if members cannot join. The finding about missing members, which blames the network, is hidden then.
-func (c *check) tellOfSplit(f *Finding) {
+// tellOfSplit names the members that an obstacle may keep out, and says what follows. A bare IP address does not identify a member,
+// because another fleet can run on its machine. So something must also answer at the member's own port.
+func (c *check) tellOfSplit(f *Finding, cause cluster.ObstacleCause) {
+	keptOut := membersWhere(c.Fleet, func(m *cluster.MemberRow) bool {
+		isRunning := slices.ContainsFunc(c.Fleet.Obstacles, func(o cluster.Obstacle) bool { return o.Peer == m.Address })
+		return isRunning && c.Fleet.KeptOutBy(m) == cause
+	})
+	f.names = append(keptOut, unknownMember)
 	f.step("Until then, promote nothing and put off switchovers: neither side hears of the other's failovers.")
 	if isCutOff(c.Fleet) {
 		f.Facts = append(c.whereWritesGo(), f.Facts...)

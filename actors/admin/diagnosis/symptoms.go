@@ -28,7 +28,7 @@ type link struct {
 
 // explains must have no cycle. If several rows apply, the first one decides which cause quotes the symptom.
 var explains = []link{
-	{kinds{"other key", "other fleet name"}, lacksMembers, anywhere, true},
+	{kinds{"other key", "other fleet name"}, lacksMembers, sameNames, true},
 	{kinds{"unsteady member"}, kinds{"missing members"}, sameNames, false},
 	{kinds{"start"}, kinds{"old DNS answer"}, anywhere, false},
 	{kinds{"start", "old DNS answer"}, lacksMembers, anywhere, false},
