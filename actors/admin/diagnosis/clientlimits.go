@@ -20,11 +20,12 @@ func (f *Finding) explainClientLimits(limits []survey.ClientLimit) {
 	}
 }
 
+const restartWithMoreFiles = "Restart this process with a higher limit of open files (ulimit -n, or LimitNOFILE under systemd)."
+
 // explainLackOfFiles replaces the error's hint, since there are no clients that could close connections.
 func (f *Finding) explainLackOfFiles(limit int) {
 	f.fact("%s is %d, and no client is connected. Fencepost reserves files for itself and for server connections.", survey.LimitOfFiles, limit)
-	f.Steps = []string{"Restart this process with a higher limit of open files (ulimit -n, or LimitNOFILE under systemd). " +
-		"If the settings need more files, a warning at the start of its log says how many."}
+	f.Steps = []string{restartWithMoreFiles + " If the settings need more files, a warning at the start of its log says how many."}
 }
 
 func (f *Finding) explainClientLimit(l *survey.ClientLimit) {

@@ -7,6 +7,7 @@ import (
 
 	"fencepost/actors/admin/prose"
 	"fencepost/internal/config"
+	"fencepost/internal/logfaults"
 )
 
 // maxMistakes bounds those that a finding lists.
@@ -38,6 +39,11 @@ func findRefusedFiles(c *check) {
 }
 
 func stepsAfterRefusal(refused []config.Refusal) []string {
+	// A process that is out of file descriptors cannot read even a correct file, and a restart is the remedy for that.
+	refused = slices.DeleteFunc(slices.Clone(refused), func(r config.Refusal) bool { return slices.ContainsFunc(r.Mistakes, logfaults.LacksFiles) })
+	if len(refused) == 0 {
+		return []string{"The files may be correct. Test them with fencepost check. " + restartWithMoreFiles}
+	}
 	steps := []string{correctAndReload}
 	if refused[0].IsWatched {
 		steps = []string{"Correct the file. Fencepost reads it again by itself."}
