@@ -51,3 +51,23 @@ func TestAhead(t *testing.T) {
 		}
 	}
 }
+
+func TestKeepsLock(t *testing.T) {
+	const root, waiter = 1, 2
+	earlier := &Process{PID: root, InTransaction: time.Minute}
+	for name, c := range map[string]struct {
+		inTransaction time.Duration
+		blockers      []uint32
+		want          bool
+	}{
+		"the waiter has given up":   {time.Minute + time.Second, nil, true},
+		"an advisory lock":          {0, []uint32{root}, true},
+		"it has committed":          {0, nil, false},
+		"it has begun its next one": {time.Second / 2, nil, false},
+	} {
+		later := &Graph{Processes: map[uint32]*Process{root: {PID: root, InTransaction: c.inTransaction}, waiter: {PID: waiter, Blockers: c.blockers}}}
+		if later.keepsLock(earlier, []uint32{waiter}, time.Second) != c.want {
+			t.Errorf("%s: want %t", name, c.want)
+		}
+	}
+}

@@ -66,13 +66,14 @@ const strongLocksQuery = `SELECT json_build_object('PID', pid, 'StrongLock', mod
 WHERE pid IN (%s) AND NOT granted AND locktype = 'relation' AND mode NOT IN ('AccessShareLock', 'RowShareLock', 'RowExclusiveLock')`
 
 // Read finds out who blocks the given processes, on a short connection of its own. It tries a further login only if those before have
-// failed, or may not see what a root does. Neither list may be empty. Read blocks until ctx ends at most.
-func Read(ctx context.Context, dialer backend.Dialer, logins []backend.Target, pids []uint32) (*Graph, error) {
+// failed, or may not see what a root does. Neither list may be empty. A root is watched for the given time, unless it has been
+// idle for that long. Read blocks until ctx ends at most.
+func Read(ctx context.Context, dialer backend.Dialer, logins []backend.Target, pids []uint32, watch time.Duration) (*Graph, error) {
 	pids = pids[:min(len(pids), maxStarts)]
 	var partial *Graph
 	var firstErr error
 	for _, login := range logins {
-		graph, err := readAs(ctx, dialer, login, pids)
+		graph, err := readAs(ctx, dialer, login, pids, watch)
 		if err == nil && !graph.hasHiddenBlocker(pids) {
 			return graph, nil
 		}
@@ -85,7 +86,7 @@ func Read(ctx context.Context, dialer backend.Dialer, logins []backend.Target, p
 	return partial, nil
 }
 
-func readAs(ctx context.Context, dialer backend.Dialer, target backend.Target, pids []uint32) (*Graph, error) {
+func readAs(ctx context.Context, dialer backend.Dialer, target backend.Target, pids []uint32, watch time.Duration) (*Graph, error) {
 	// With SQL_ASCII the server converts nothing, so no character in somebody's statement can fail the query.
 	target.Params = map[string]string{"application_name": "fencepost locks", "client_encoding": "SQL_ASCII"}
 	conn, err := backend.OpenSide(ctx, dialer, target)
@@ -103,6 +104,9 @@ func readAs(ctx context.Context, dialer backend.Dialer, target backend.Target, p
 		return nil, cmp.Or(ctx.Err(), err)
 	}
 	findStrongLocks(ctx, conn, graph)
+	if err := watchRoots(ctx, conn, graph, pids, watch); err != nil {
+		return nil, cmp.Or(ctx.Err(), err)
+	}
 	return graph, nil
 }
 

@@ -24,6 +24,9 @@ const (
 	lockRetryPause = 10 * time.Second
 	// lockCheckLimit bounds the queries of a check. Each login adds server_connect_timeout.
 	lockCheckLimit = 5 * time.Second
+	// A root must keep its lock for rootWatch to be blamed. The first check watches it only for as long as the status page can wait.
+	firstRootWatch = 300 * time.Millisecond
+	rootWatch      = time.Second
 	// lockCheckKept is how long a result can stand in for a check that is still under way.
 	lockCheckKept = 15 * time.Second
 )
@@ -145,8 +148,12 @@ func (c *LockChecks) startIfDue(ops Process, address serverAddress, active []Hol
 	isDue := server.last == nil || time.Since(server.last.ended) >= pause
 	if isDue && server.running == nil {
 		server.running = make(chan struct{})
+		watch := firstRootWatch
+		if server.last != nil && !hasFailed {
+			watch = rootWatch
+		}
 		fail := func(p *guard.Panic) { c.finish(server, &lockReport{err: fmt.Errorf("internal error: %v", p.Reason)}) }
-		guard.Go(fail, func() { c.finish(server, c.check(ops, active)) })
+		guard.Go(fail, func() { c.finish(server, c.check(ops, active, watch)) })
 	}
 	if hasFailed {
 		return nil
@@ -164,7 +171,7 @@ func (c *LockChecks) lastReport(address serverAddress) *lockReport {
 }
 
 // check runs on a goroutine of its own, which outlives an impatient caller. It ends within its time limit and ask.Limit.
-func (c *LockChecks) check(ops Process, active []Holder) *lockReport {
+func (c *LockChecks) check(ops Process, active []Holder, watch time.Duration) *lockReport {
 	logins := c.logins(&active[0])
 	ctx, cancel := context.WithTimeout(context.Background(), lockCheckLimit+time.Duration(len(logins))*logins[0].Timeout)
 	defer cancel()
@@ -173,7 +180,7 @@ func (c *LockChecks) check(ops Process, active []Holder) *lockReport {
 		pids[i] = active[i].ServerPID
 	}
 	asked := time.Now()
-	graph, err := locks.Read(ctx, c.Dialer, logins, pids)
+	graph, err := locks.Read(ctx, c.Dialer, logins, pids, watch)
 	if err != nil {
 		return &lockReport{err: err}
 	}

@@ -91,7 +91,10 @@ func serverWaits(ops Process, graph *locks.Graph, active []Holder, asked time.Ti
 		return nil, err
 	}
 	for pid, wait := range waits {
-		if wait.Root != nil && !wait.Root.isLasting(graph.Processes[pid], leastAge) {
+		if wait.Root == nil {
+			continue
+		}
+		if graph.Root(pid).HadItsTurn || !wait.Root.isLasting(graph.Processes[pid], leastAge) {
 			wait.Root = nil
 		}
 	}

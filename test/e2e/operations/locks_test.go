@@ -246,3 +246,26 @@ func TestTimedLogNamesTheBlocker(t *testing.T) {
 		t.Errorf("the log: %s", line)
 	}
 }
+
+// Each client's transaction is old when it gets the row, because it has waited. The test is timed, because each turn must stay short.
+func TestTimedHotRowHasNoBlocker(t *testing.T) {
+	const clients, turns = 20, 20
+	l := &lockLab{Lab: NewLab(t, "18", fmt.Sprint("default_pool_size = ", clients-4))}
+	l.SQL("CREATE TABLE stock AS SELECT 1 AS id", "GRANT ALL ON stock TO PUBLIC")
+	for range clients {
+		l.victims = append(l.victims, l.PatientLogin())
+	}
+	for range turns {
+		for _, c := range l.victims {
+			Must(t, c.Send(Query("BEGIN; SELECT FROM stock FOR UPDATE; SELECT pg_sleep(0.1); COMMIT")))
+		}
+	}
+	l.Eventually(1, "wait_event = 'PgSleep' AND clock_timestamp() - xact_start > '1s'")
+	var text string
+	Await(t, "the locks are checked", func() bool {
+		text = fmt.Sprint(l.Rows("SHOW EXPLANATIONS"))
+		return strings.Contains(text, "The blocker is") || strings.Contains(text, "No single transaction")
+	})
+	Mentions(t, "the explanation", text, "spread its writes over more rows")
+	Same(t, "it blames a client", strings.Contains(text, "KILL_CLIENT"), false)
+}
