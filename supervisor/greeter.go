@@ -3,6 +3,7 @@ package supervisor
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"time"
 
 	"fencepost/actors/frontend/cancelkey"
@@ -300,6 +301,26 @@ func (g *greeter) noteFailedHandshake(err error) {
 	g.NoteError(failure)
 }
 
+// noteLackingName is for a client that hangs up before its startup packet. libpq does so after a good handshake, if our certificate lacks
+// the host's name. A client that uses an IP address names no host, like most probes. It counts if it names its protocol, as libpq 17
+// does, or if nobody gets in.
+func (g *greeter) noteLackingName() {
+	agreed := g.conn.TLS()
+	if agreed == nil || agreed.Own == nil {
+		return
+	}
+	host := agreed.ServerName
+	isLikelyClient := agreed.NegotiatedProtocol == tlsconf.ALPN || g.l.s.clients.Load() == 0
+	if host == "" && isLikelyClient {
+		host = g.conn.LocalAddr().Addr().Unmap().String()
+	}
+	if host != "" && !tlsconf.Names(agreed.Own, host) {
+		g.NoteError(pgerr.HandshakeFailed(fmt.Sprintf("Fencepost's certificate lacks the name %q, which the client uses", host)).
+			WithHint("Have clients use a name that the certificate has. Or issue client_tls_cert_file for their name too, " +
+				"or add a certificate for it to client_tls_more_certs, and run RELOAD; on the admin console."))
+	}
+}
+
 func (g *greeter) refuse(e *pgerr.Error) {
 	g.forget()
 	g.NoteError(e)
@@ -311,4 +332,9 @@ func (g *greeter) refuse(e *pgerr.Error) {
 func (g *greeter) OnDrained(*eventloop.Conn) {}
 
 // OnClosed implements eventloop.Handler. A canceller that closes at once has still asked.
-func (g *greeter) OnClosed(*eventloop.Conn, error) { g.close() }
+func (g *greeter) OnClosed(*eventloop.Conn, error) {
+	if _, isGreeting := g.l.greeting[g]; isGreeting && !g.cancelled && g.header != headerNoClient {
+		g.noteLackingName()
+	}
+	g.close()
+}

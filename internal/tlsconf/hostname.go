@@ -29,6 +29,11 @@ func verifyAsLibpq(cfg *tls.Config, host string) {
 	}
 }
 
+// Names reports whether libpq accepts a certificate as that of a host, which may be an IP address.
+func Names(c *x509.Certificate, host string) bool {
+	return c.VerifyHostname(host) == nil || namesHostElsewhere(c, host)
+}
+
 // namesHostElsewhere reports whether a certificate names a host in a place that only libpq reads. The common name counts if there is no
 // alternative name of the host's kind. An address may also be listed as a DNS name (PostgreSQL's manual, "SSL Support").
 func namesHostElsewhere(c *x509.Certificate, host string) bool {

@@ -2,6 +2,7 @@ package logins
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"net"
 	"strings"
@@ -45,6 +46,30 @@ func TestCertificatesByName(t *testing.T) {
 	a.Issue("two.internal", nil)
 	Must(t, poll.Eventually(func() (bool, error) { return len(l.Pooler.Lines(time.Time{}, "changed TLS files are in use")) > 0, nil }))
 	Check(t, "a new certificate", seen(t, l.Pooler.Addr, "two.internal"), nil, "two.internal")
+}
+
+// libpq checks the name only after the handshake, and then hangs up. So does a probe, which must not count while clients get in.
+func TestCertificateLacksTheNameThatClientsUse(t *testing.T) {
+	t.Parallel()
+	a := testcert.New(t)
+	pair := a.Issue("one.internal", func(c *x509.Certificate) { c.IPAddresses = nil })
+	for _, host := range []string{"two.internal", "127.0.0.1"} {
+		l := NewLab(t, "18", TLSLines("allow", pair)...)
+		for range 3 {
+			seen(t, l.Pooler.Addr, "one.internal")
+			out, _ := l.Transaction().Command(t, []string{"PGHOST=" + host, "PGHOSTADDR=127.0.0.1", "PGSSLMODE=verify-full", "PGSSLROOTCERT=" + a.CA},
+				"psql", "-XAtc", "SELECT 1")
+			Mentions(t, "psql's error", out, "does not match host name")
+		}
+		const headline = "New connections get an error: TLS handshake failed: Fencepost's certificate lacks the name"
+		Mentions(t, "the finding", LeadsWith(t, l.Pooler.Fencepost, headline), " 3 times", "client_tls_more_certs")
+
+		MustLogin(t, l.Transaction())
+		for range 3 {
+			seen(t, l.Pooler.Addr, "127.0.0.1")
+		}
+		Mentions(t, "the finding after probes", LeadsWith(t, l.Pooler.Fencepost, headline), " 3 times")
+	}
 }
 
 // A client whose certificate is on its authority's list of revoked ones is refused, and the log and the metrics say so; so are all once the list has run out.
