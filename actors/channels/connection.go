@@ -218,7 +218,7 @@ func (l *listener) notified(m []byte) {
 		return // the last of them has just left, or the first is about to come
 	}
 	l.notifications++
-	n := Notification{Channel: name, Message: slices.Clone(m)}
+	n := &Notification{Channel: name, Message: slices.Clone(m)}
 	for _, c := range to {
 		c := c.Owner.(*client)
 		if len(c.batch) == 0 {

@@ -94,7 +94,7 @@ func (c *Channels) convert(m *Convert) {
 }
 
 // conversionOf sends a query, unless the notification needs none or another client has already asked for the same.
-func (l *listener) conversionOf(n Notification, encoding string) *conversion {
+func (l *listener) conversionOf(n *Notification, encoding string) *conversion {
 	if n.IsASCII() {
 		return &conversion{result: Conversion{Message: n.Message}, isDone: true}
 	}

@@ -51,7 +51,7 @@ type listener struct {
 type client struct {
 	registry.Client
 	pid   *actor.PID
-	batch []Notification // of the chunk that is being read
+	batch []*Notification // of the chunk that is being read
 }
 
 // request is what the server was asked.

@@ -2,6 +2,7 @@ package channels
 
 import (
 	"slices"
+	"sync/atomic"
 	"unicode/utf8"
 
 	"github.com/asynkron/protoactor-go/actor"
@@ -38,7 +39,7 @@ type (
 		From          *actor.PID
 		Pool          lane.PoolKey
 		Encoding      string
-		Notifications []Notification // at least one
+		Notifications []*Notification // at least one
 	}
 )
 
@@ -52,7 +53,7 @@ type (
 		Err *pgerr.Error
 	}
 	// Notified brings notifications, in the order in which the server sent them.
-	Notified struct{ Notifications []Notification }
+	Notified struct{ Notifications []*Notification }
 	// Converted answers Convert with a result for each notification. Results is nil if the connection that listens is gone.
 	Converted struct {
 		ID      uint64
@@ -63,14 +64,16 @@ type (
 	Missed struct{ Err *pgerr.Error }
 )
 
-// Notification is one of them. Many clients share it: nothing of it may be changed.
+// Notification is one of them. Many clients share it, so only Inboxes may be changed.
 type Notification struct {
 	Channel string
 	Message []byte // the whole NotificationResponse, in the server's encoding
+	// Inboxes is the number of clients for which it waits. It lets them count its memory only once.
+	Inboxes atomic.Int32
 }
 
 // IsASCII reports whether the channel and the payload have the same bytes in every encoding.
-func (n Notification) IsASCII() bool {
+func (n *Notification) IsASCII() bool {
 	return !slices.ContainsFunc(n.Message[textsOffset:], func(b byte) bool { return b >= utf8.RuneSelf })
 }
 

@@ -114,7 +114,7 @@ func (l *Channels) lacksSpellings() bool {
 // applySpellings deals with the notifications and the UNLISTENs that have waited for spellings.
 func (l *Channels) applySpellings() {
 	doubtful := l.doubtful
-	l.doubtful = nil
+	l.setDoubtful(nil)
 	for m := range wire.Messages(doubtful) {
 		l.NotifiedHere(m.Whole)
 	}

@@ -11,11 +11,13 @@ import (
 // If the client has another, the server converts them first.
 
 const (
-	// maxUnread is how many bytes of notifications may wait for a client.
-	maxUnread = 4 << 20
-	// maxUnconverted takes its place after a wait for a conversion. The server sends all notifications of a transaction before it reads
-	// another query, so they pile up through no fault of the client. All clients share the memory of these notifications.
-	maxUnconverted = 64 << 20
+	// maxUnread is how many bytes of notifications may wait for a client. The server sends all notifications of a transaction at once,
+	// so they pile up through no fault of the client.
+	maxUnread = 64 << 20
+	// maxMemory is how much memory they may take for all clients together. Beyond it, each client may have only an equal share.
+	maxMemory = 256 << 20
+	// notificationCost is the memory of a notification beside its message, and entryCost that of its place in one inbox.
+	notificationCost, entryCost = 48, 40
 	// maxConversions is how many notifications one request converts.
 	maxConversions = 256
 	// deliveryBytes is about how much is written to the client at once.
@@ -24,42 +26,65 @@ const (
 
 // inbox has the notifications that wait for the end of a transaction, for their conversion, or for a client that does not read.
 type inbox struct {
-	queue []channels.Notification
+	queue []*channels.Notification
 	// queuedBytes is the size of the messages in queue.
 	queuedBytes int
 	// ready has the first notifications of queue in the client's encoding.
 	ready []channels.Conversion
 	// conversionID is that of the unanswered request for those that follow, or 0.
 	conversionID uint64
-	// hasBacklog is set from such a request until queue is empty.
-	hasBacklog bool
 	// isClosed says that the session is to end, because too many notifications have waited or one could not be converted.
 	isClosed bool
 }
 
 // notified takes notifications from Channels. Those of channels that the client has left are dropped.
-func (l *Channels) notified(all []channels.Notification) {
+func (l *Channels) notified(all []*channels.Notification) {
 	for _, n := range all {
 		isHandedOver, listens := l.channels[n.Channel]
 		isWanted := listens && (isHandedOver || l.confirmed)
 		if isWanted && !l.isClosed {
 			l.queue = append(l.queue, n)
-			l.queuedBytes += len(n.Message)
+			l.count(n, 1)
 		}
 	}
+}
+
+// count notes that a notification enters the inbox, if step is 1, or leaves it, if step is -1.
+func (l *Channels) count(n *channels.Notification, step int32) {
+	l.queuedBytes += int(step) * len(n.Message)
+	memory := entryCost
+	after := n.Inboxes.Add(step)
+	if before := after - step; before == 0 || after == 0 {
+		memory += notificationCost + len(n.Message)
+	}
+	l.Deps.NotificationBytes.Add(int64(step) * int64(memory))
+}
+
+// setDoubtful counts the memory of doubtful too.
+func (l *Channels) setDoubtful(messages []byte) {
+	l.Deps.NotificationBytes.Add(int64(len(messages) - len(l.doubtful)))
+	l.doubtful = messages
+}
+
+// closeInbox drops all notifications that wait, and those that come later.
+func (l *Channels) closeInbox() {
+	for _, n := range l.queue {
+		l.count(n, -1)
+	}
+	l.inbox = inbox{isClosed: true}
+	l.setDoubtful(nil)
 }
 
 // Overflow returns an error, once, if too many notifications wait.
 func (l *Channels) Overflow() *pgerr.Error {
 	limit := maxUnread
-	if l.hasBacklog {
-		limit = maxUnconverted
+	if l.Deps.NotificationBytes.Load() > maxMemory {
+		limit = min(limit, maxMemory/max(int(l.Deps.Clients.Load()), 1))
 	}
-	if l.queuedBytes <= limit && len(l.doubtful) <= limit {
+	if l.queuedBytes+len(l.doubtful) <= limit {
 		return nil
 	}
-	l.inbox = inbox{isClosed: true}
-	l.doubtful = nil
+	l.closeInbox()
 	return pgerr.NotificationsUnread(limit)
 }
 
@@ -72,7 +97,6 @@ func (l *Channels) MakeReady() {
 			continue
 		}
 		l.conversionID = l.Deps.NextID()
-		l.hasBacklog = true
 		l.Root.Send(l.Deps.Channels, &channels.Convert{
 			ID:            l.conversionID,
 			From:          l.Self,
@@ -84,20 +108,20 @@ func (l *Channels) MakeReady() {
 }
 
 // converted takes the answer to such a request.
-func (in *inbox) converted(m *channels.Converted) {
-	if m.ID != in.conversionID { // The client has changed its encoding since.
+func (l *Channels) converted(m *channels.Converted) {
+	if m.ID != l.conversionID { // The client has changed its encoding since.
 		return
 	}
-	in.conversionID = 0
+	l.conversionID = 0
 	if m.Results != nil {
-		in.ready = append(in.ready, m.Results...)
+		l.ready = append(l.ready, m.Results...)
 		return
 	}
 	// The connection that listens is gone. Either the client has left its channels, or it is told that it has missed notifications.
-	for _, n := range in.queue[len(in.ready):] {
-		in.queuedBytes -= len(n.Message)
+	for _, n := range l.queue[len(l.ready):] {
+		l.count(n, -1)
 	}
-	in.queue = slices.Delete(in.queue, len(in.ready), len(in.queue))
+	l.queue = slices.Delete(l.queue, len(l.ready), len(l.queue))
 }
 
 // Deliver sends a client that is between transactions what is ready, as fast as it reads. An error ends the session.
@@ -108,7 +132,7 @@ func (l *Channels) Deliver() *pgerr.Error {
 			l.Conn.Write(out)
 		}
 		if e != nil {
-			l.inbox = inbox{isClosed: true}
+			l.closeInbox()
 			return e
 		}
 	}
@@ -129,7 +153,7 @@ func (l *Channels) takeReady() (out []byte, e *pgerr.Error) {
 		} else if _, listens := l.channels[original.Channel]; listens {
 			e = result.Err
 		}
-		l.queuedBytes -= len(original.Message)
+		l.count(original, -1)
 		taken++
 	}
 	clear(l.queue[:taken])

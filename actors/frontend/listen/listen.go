@@ -317,7 +317,7 @@ func (l *Channels) NotifiedHere(m []byte) {
 		l.marked = l.marked || l.id != 0 && string(payload) == strconv.FormatUint(l.id, 10)
 	case l.marked, l.isSharedChannel(name): // It comes from Channels as well.
 	case l.lacksSpellings():
-		l.doubtful = append(l.doubtful, m...)
+		l.setDoubtful(append(l.doubtful, m...))
 	default:
 		l.Conn.Write(m)
 	}
@@ -326,16 +326,19 @@ func (l *Channels) NotifiedHere(m []byte) {
 // Close ends what the client has of channels.
 func (l *Channels) Close() {
 	if l != nil {
+		l.closeInbox()
 		l.Root.Send(l.Deps.Channels, &channels.Unlisten{From: l.Self, Pool: l.Route.Pool, All: true})
 	}
 }
 
 // IsOver reports whether the client has neither channels nor notifications that wait.
-func (l *Channels) IsOver() bool { return len(l.channels) == 0 && len(l.queue) == 0 }
+func (l *Channels) IsOver() bool {
+	return len(l.channels) == 0 && len(l.queue) == 0 && l.doubtful == nil
+}
 
 // DropDoubtful is called between transactions. ranUninspectedCode says that a function may have run LISTEN.
 func (l *Channels) DropDoubtful(ranUninspectedCode bool) {
 	if !l.changed && !ranUninspectedCode {
-		l.doubtful = nil // There is no new channel, so Channels delivers them all.
+		l.setDoubtful(nil) // There is no new channel, so Channels delivers them all.
 	}
 }

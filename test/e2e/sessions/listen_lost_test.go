@@ -23,7 +23,7 @@ func TestListenSlow(t *testing.T) {
 	slow, quick := listener(l, "a"), listener(l, "a")
 	clients := func() string { return l.Rows("SHOW CHANNELS")[0]["clients"] }
 	Must(t, poll.Eventually(func() (bool, error) { return len(l.Rows("SHOW CHANNELS")) == 1 && clients() == "2", nil }))
-	const batch, most = 100, 10000 // a batch is far below the limit, so the quick one may take its time
+	const batch, most = 500, 15000 // a batch is far below the limit, so the quick one may take its time
 	sent := 0
 	round := func() {
 		l.SQL(fmt.Sprintf("SELECT pg_notify('a', i || repeat('x', 7000)) FROM generate_series(%d, %d) i", sent+1, sent+batch))
@@ -41,6 +41,28 @@ func TestListenSlow(t *testing.T) {
 		t.Errorf("%d of %d notifications before the error", said, sent)
 	}
 	round()
+}
+
+// The clients are in transactions, so the whole burst waits for each. Counted for each of them, it would exceed the limit for all.
+func TestListenersSurviveABurst(t *testing.T) {
+	t.Parallel()
+	const rows = 50000
+	l := NewLab(t, "18", "default_pool_size = 15")
+	var waiting []*Raw
+	for range 12 {
+		c := listener(l, "a")
+		c.Does(t, "BEGIN")
+		waiting = append(waiting, c)
+	}
+	idle := listener(l, "a")
+	Await(t, "all listen", func() bool { all := l.Rows("SHOW CHANNELS"); return len(all) == 1 && all[0]["clients"] == "13" })
+	l.SQL(fmt.Sprintf("SELECT count(pg_notify('a', i || repeat('x', 500))) FROM generate_series(1, %d) i", rows))
+	Must(t, counts(idle, 1, rows))
+	for _, c := range waiting {
+		c.Asks(t, "SELECT 1", "1")
+	}
+	waiting[0].Does(t, "COMMIT")
+	Must(t, counts(waiting[0], 1, rows))
 }
 
 // listener is a client in transaction mode that listens to a channel.
