@@ -56,8 +56,9 @@ func (f *Frontend) readBare(p []byte) (request.Bare, bool) {
 	}
 	begins := bare.Kind == sqltext.Begin
 	inTransaction := f.opening != nil
-	getsWarning := begins == inTransaction // which only the server can give
-	return bare, !getsWarning && relayAllows(f.Route, bare.IsExtended, len(p))
+	// dbt sends a BEGIN after its driver's, also before it cancels its queries. Without modes, that changes nothing.
+	isAnswerable := begins != inTransaction || begins && bare.Modes == 0 && f.opening.moved == nil
+	return bare, isAnswerable && relayAllows(f.Route, bare.IsExtended, len(p))
 }
 
 // needsServerFor reports whether the modes of a BEGIN choose its server, or may be refused by it.
@@ -75,6 +76,12 @@ func (f *Frontend) answerWithoutServer(p []byte) bool {
 	}
 
 	now := f.Now()
+	form := backend.QueryBegin
+	if bare.IsExtended {
+		form = backend.PortalBegin
+	}
+	f.Scratch = appendStepAnswers(f.Scratch[:0], bare)
+	status := wire.TxOpen
 	switch {
 	case bare.Kind != sqltext.Begin:
 		if moved := f.opening.moved; moved != nil && moved.Status == wire.TxFailed {
@@ -82,22 +89,25 @@ func (f *Frontend) answerWithoutServer(p []byte) bool {
 		}
 		f.endOpening(f.session.Told)
 		f.countTransaction(now.Sub(f.txBegan))
-	case bare.IsExtended:
-		f.opening = openingOf(backend.Begin{Form: backend.PortalBegin, Modes: bare.Modes})
+		f.txBegan = now
+		status = wire.TxIdle
+	case f.opening == nil:
+		f.opening = openingOf(backend.Begin{Form: form, Modes: bare.Modes})
+		f.txBegan = now
 	default:
-		f.opening = openingOf(backend.Begin{Form: backend.QueryBegin, Modes: bare.Modes})
+		f.opening = openingOf(backend.Begin{Form: form, Modes: f.opening.begin.Modes})
+		f.Scratch = wire.AppendWarning(f.Scratch, pgerr.AlreadyInTransaction())
 	}
-	f.txBegan = now
 	f.requested = now
-	f.Scratch = appendBareAnswer(f.Scratch[:0], bare)
+	f.Scratch = wire.AppendReadyForQuery(wire.AppendCommandComplete(f.Scratch, bare.Tag), status)
 	f.noteBare(bare, p, f.Scratch)
 	f.Conn.Stash(nil)
 	f.Conn.Write(f.Scratch)
 	return true
 }
 
-// appendBareAnswer appends what a server says to such a request.
-func appendBareAnswer(out []byte, bare request.Bare) []byte {
+// appendStepAnswers appends what a server says to such a request before it runs the statement.
+func appendStepAnswers(out []byte, bare request.Bare) []byte {
 	if bare.ParsedText != nil {
 		out = append(out, client.ParseComplete...)
 	}
@@ -107,11 +117,7 @@ func appendBareAnswer(out []byte, bare request.Bare) []byte {
 	if bare.IsDescribed {
 		out = append(out, wire.MsgNoData, 0, 0, 0, 4)
 	}
-	status := wire.TxIdle
-	if bare.Kind == sqltext.Begin {
-		status = wire.TxOpen
-	}
-	return wire.AppendReadyForQuery(wire.AppendCommandComplete(out, bare.Tag), status)
+	return out
 }
 
 // noteBare does to the unnamed statement and to the statistics what relaying the request and its answer would have done.

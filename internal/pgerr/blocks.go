@@ -4,8 +4,12 @@ import "bytes"
 
 // RefusesTransactionBlock reports whether a server's error says that its statement can only run outside a transaction block.
 func RefusesTransactionBlock(code, message []byte) bool {
-	const activeSQLTransaction = "25001"
 	// The extension set_user has no SQLSTATE for this, and does not translate its messages.
 	isFromSetUser := bytes.Contains(message, []byte("not allowed within transaction block"))
-	return string(code) == activeSQLTransaction || isFromSetUser
+	return string(code) == ActiveTransaction || isFromSetUser
+}
+
+// AlreadyInTransaction is PostgreSQL's warning for a BEGIN inside a transaction block.
+func AlreadyInTransaction() *Error {
+	return &Error{Severity: SeverityWarning, Code: ActiveTransaction, Message: "there is already a transaction in progress"}
 }

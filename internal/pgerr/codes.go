@@ -12,6 +12,7 @@ const (
 	CharacterNotInRepertoire   = "22021"
 	InvalidParameterValue      = "22023"
 	UntranslatableCharacter    = "22P05"
+	ActiveTransaction          = "25001" // active_sql_transaction
 	ReadOnlyTransaction        = "25006"
 	InvalidStatementName       = "26000" // invalid_sql_statement_name
 	InFailedTransaction        = "25P02"

@@ -129,6 +129,7 @@ func table() []row {
 		{"SignalAmbiguous", SignalAmbiguous(1), e, "55000", "several clients of Fencepost have this process ID", false},
 		{"SignalUnconfirmed", SignalUnconfirmed(1), e, "55000", "could not confirm that the client was cancelled or terminated", false},
 		{"NotTerminatedInTime", NotTerminatedInTime(1), "WARNING", "01000", "backend with PID 1 did not terminate in time", true},
+		{"AlreadyInTransaction", AlreadyInTransaction(), "WARNING", "25001", "there is already a transaction in progress", true},
 		{"AdminDisconnect", AdminDisconnect(), f, "57P01", "admin forced disconnect", false},
 		{"DatabaseChanged", DatabaseChanged(), f, "57P01", "database configuration changed", false},
 		{"Internal", Internal(errors.New("x")), f, "58000", "internal error in the pooler", false},

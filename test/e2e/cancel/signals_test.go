@@ -272,6 +272,24 @@ func TestSignalsFollowOtherStatementsInAFullPool(t *testing.T) {
 	cancelsInEveryForm(t, l.Transaction(), "T", "SET search_path TO public", "BEGIN")
 }
 
+// Up to dbt-postgres 1.9, both psycopg2 and dbt send BEGIN.
+func TestSignalsFollowTwoBeginsInAFullPool(t *testing.T) {
+	t.Parallel()
+	for _, setting := range []string{DeferBegin, "quick_pool_size = 1"} {
+		t.Run(setting, func(t *testing.T) {
+			t.Parallel()
+			l := NewLab(t, "", "default_pool_size = 1", "max_db_connections = 1", setting, patientPool)
+			l.Hold()
+			caller, target := MustLogin(t, l.Transaction()), MustLogin(t, l.Transaction())
+			Must(t, target.Blocked("target"))
+			caller.Says(t, "C[BEGIN] Z[T]", Query("BEGIN"))
+			caller.Says(t, "N[there is already a transaction in progress] C[BEGIN] Z[T]", Query("BEGIN"))
+			caller.Says(t, "T D[t] C[SELECT 1] Z[T]", Query(terminateOf(target)))
+			caller.Says(t, "C[ROLLBACK] Z[I]", Query("ROLLBACK"))
+		})
+	}
+}
+
 func TestSignalsWithoutASideConnection(t *testing.T) {
 	t.Parallel()
 	pgcluster.NeedExactly(t, "13")

@@ -42,6 +42,8 @@ func TestDeferredBeginIsAnsweredAsByTheServer(t *testing.T) {
 					{q("BEGIN")}, {q(insert)}, {Script(Run(insert), Sync)}, {q("SELEC 1"), q(insert)}, {q("")}, {Script(Sync), q(insert)},
 					{q("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE"), q("SHOW transaction_isolation")},
 					{q("SAVEPOINT a"), q("SELECT 1/0"), q("ROLLBACK TO a"), q("SHOW work_mem")},
+					{use("b"), q(insert)}, {use("b"), Script(DescribePortal(""), Sync)}, {q("BEGIN"), Script(DescribePortal(""), Sync)},
+					{q("BEGIN READ ONLY"), q(insert)}, {q("COMMIT"), q("BEGIN READ ONLY"), q("BEGIN"), q(insert)},
 					{q("VACUUM w")}, {q("LOCK w IN ROW SHARE MODE")}, {use("")}, {Script(Execute("", 0), Sync)}, {Script(DescribePortal(""), Sync)},
 					{q(insert + strings.Repeat(" ", 40<<10))},
 				} {
