@@ -13,7 +13,12 @@ import (
 // Version is SHOW VERSION.
 func Version(x *Request) *Table {
 	t := &Table{Columns: "s", Names: []string{"version"}}
-	t.Add("Fencepost " + x.Process.Version())
+	version := "Fencepost " + x.Process.Version()
+	if x.Process.Config().Fencepost.LikePgBouncer {
+		// Netdata looks for the word PgBouncer, and refuses to work unless the first version number is above 1.8.0.
+		version = "PgBouncer 1.26.0 compatible, " + version
+	}
+	t.Add(version)
 	return t
 }
 

@@ -40,7 +40,7 @@ var verdicts = map[string]string{
 	"SHOW MEM":                  "differs | no rows", "SHOW DNS_ZONES": "differs | no rows", "SHOW PEER_POOLS": "differs | no rows",
 	"SHOW SOCKETS": "differs | the columns of buffers are 0", "SHOW ACTIVE_SOCKETS": "differs | as `SHOW SOCKETS`",
 	"SHOW STATS": "differs | the server parse count is a copy of the client parse count", "SHOW STATS_TOTALS": "differs | as `SHOW STATS`",
-	"SHOW STATS_AVERAGES": "differs | as `SHOW STATS`", "SHOW TOTALS": "differs | as `SHOW STATS`", "SHOW VERSION": "differs | it names Fencepost",
+	"SHOW STATS_AVERAGES": "differs | as `SHOW STATS`", "SHOW TOTALS": "differs | as `SHOW STATS`", "SHOW VERSION": "differs | it also names Fencepost",
 	"SHOW CLIENTS": "differs | includes clients that are still logging in; `prepared_statements` is 0", "SHOW SERVERS": "differs | `prepared_statements` is 0",
 	"--reboot": "differs | clients stay with the old process",
 	"SIGINT":   "differs | idle clients are disconnected at once; the port stays open for cancels",

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	. "fencepost/test/e2e"
@@ -56,4 +57,24 @@ func run(ctx context.Context, b *Bouncer, user, password, database, sql string) 
 	}
 	defer c.Close(ctx)
 	return c.Exec(ctx, sql).Close()
+}
+
+// Netdata's collector uses pgx's simple protocol. It checks the name and the first version number, and then reads four views.
+func TestQueriesOfNetdata(t *testing.T) {
+	t.Parallel()
+	b := LayBouncer(t, BareLab(t), PlainINI)
+	b.Start(nil)
+	c, err := pgx.Connect(t.Context(), "postgres://ops@"+b.Place.Addr+"/pgbouncer?default_query_exec_mode=simple_protocol")
+	Must(t, err)
+	defer c.Close(t.Context())
+	var version string
+	Must(t, c.QueryRow(t.Context(), "SHOW VERSION;").Scan(&version))
+	own, err := exec.Command(b.Program, "version").Output()
+	Must(t, err)
+	Same(t, "the version", version, "PgBouncer 1.26.0 compatible, "+strings.TrimSpace(string(own)))
+	for _, view := range []string{"CONFIG", "DATABASES", "STATS", "POOLS"} {
+		rows, _ := c.Query(t.Context(), "SHOW "+view+";") // The rows have the error too.
+		_, err := pgx.CollectRows(rows, pgx.RowToMap)
+		Must(t, err, view)
+	}
 }
