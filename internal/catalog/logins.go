@@ -59,6 +59,10 @@ var (
 const (
 	userPart    = `SELECT 'user', rolcanlogin, rolconnlimit >= 0 FROM pg_roles WHERE rolname = session_user;`
 	clusterPart = `SELECT 'cluster', system_identifier FROM pg_control_system();`
+	// preloadsPart has NULL for the settings that the user may not read.
+	preloadsPart = `SELECT 'preloads', CASE WHEN may THEN current_setting('shared_preload_libraries') END,` +
+		` CASE WHEN may THEN current_setting('session_preload_libraries') END, current_setting('local_preload_libraries')` +
+		` FROM pg_has_role('pg_read_all_settings', 'USAGE') AS may;`
 	// fdwPart has NULL without postgres_fdw, and otherwise says whether state.CloseRemoteSessions can work.
 	fdwPart = `SELECT 'fdw', true, (SELECT extversion <> '1.0' AND has_schema_privilege(extnamespace, 'USAGE')` +
 		` FROM pg_extension WHERE extname = 'postgres_fdw');`
@@ -74,12 +78,12 @@ const (
 var UserMappingQuery = loginPrologue + unmappedPart
 
 // LoginQuery returns the rows for ReadLogin. It is one transaction.
-var LoginQuery = loginPrologue + sessionPart + clusterPart + userPart + readsPart + collationsPart + fdwPart + defaultsPart
+var LoginQuery = loginPrologue + sessionPart + clusterPart + userPart + readsPart + collationsPart + fdwPart + preloadsPart + defaultsPart
 
 // LoginQueryParts return the same rows, one each. They are for a server that refuses some, because privileges on its catalogs are revoked.
 var LoginQueryParts = []string{
 	loginPrologue + sessionPart, loginPrologue + clusterPart, loginPrologue + userPart, loginPrologue + readsPart,
-	loginPrologue + collationsPart, loginPrologue + fdwPart, loginPrologue + defaultsPart,
+	loginPrologue + collationsPart, loginPrologue + fdwPart, loginPrologue + preloadsPart, loginPrologue + defaultsPart,
 }
 
 // LoginIdentity says as whom a session begins. The zero value is not known.
@@ -114,6 +118,8 @@ type Login struct {
 	LacksUserMapping bool
 	Surroundings     Surroundings
 
+	// libraries and plugins are what the server process has loaded at its start. The plugins are from local_preload_libraries.
+	libraries, plugins    []string
 	settings              string
 	permittedDefaultRoles int
 	// seesUser, seesFDW and seesDefaults say that the server has answered userPart, fdwPart and defaultsPart.
@@ -146,6 +152,9 @@ func ReadLogin(rows [][][]byte, trip RoundTrip) (l Login) {
 			l.seesFDW = true
 			l.HasFDW = len(row[2]) > 0
 			l.CanDisconnectFDW = string(row[2]) == "t"
+		case isLoginRow(row, "preloads", 4):
+			l.libraries = append(state.Libraries(string(row[1])), state.Libraries(string(row[2]))...)
+			l.plugins = state.Libraries(string(row[3]))
 		case isLoginRow(row, "unmapped", 2):
 			l.LacksUserMapping = string(row[1]) == "t"
 		case isLoginRow(row, "defaults", 5):
@@ -167,6 +176,13 @@ func (l *Login) readSettings(defaults, triggers string) {
 
 func isLoginRow(row [][]byte, kind string, columns int) bool {
 	return len(row) == columns && string(row[0]) == kind
+}
+
+// HasPreloaded reports whether a LOAD of this name changes nothing. Another name for the same file is not recognized.
+func (l *Login) HasPreloaded(library string) bool {
+	plugin, isPlugin := strings.CutPrefix(library, "$libdir/plugins/")
+	isLocal := slices.Contains(l.plugins, plugin) || slices.Contains(l.plugins, library)
+	return isPlugin && isLocal || slices.Contains(l.libraries, library)
 }
 
 // CanBeChecked reports whether the server understands CheckQuery.

@@ -37,7 +37,11 @@ func (r *reader) head(text string, n name, t, next sqltext.Token) {
 			r.does(Keeps, "DISCARD or CLOSE")
 		}
 	case "load":
-		r.does(Sticks|external, "LOAD")
+		if r.own { // The lease knows whether its server has preloaded the library.
+			r.does(external, "")
+		} else {
+			r.does(Sticks|external, "LOAD")
+		}
 	case "declare":
 		r.declaring, r.started = r.pl, !r.pl
 	case "execute":

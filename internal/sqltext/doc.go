@@ -15,6 +15,7 @@
 //	LISTEN, UNLISTEN                                    Listens, with the channels
 //	CALL, functions that are not built in               Calls, with their names
 //	DO, EXECUTE                                         Hidden
-//	LOAD, setseed, SET SESSION AUTHORIZATION …          Sticks: no question shows it
+//	LOAD                                                Loads, with the library
+//	setseed, SET SESSION AUTHORIZATION …                Sticks: no question shows it
 //	what is too long, or cannot be read for certain     Hidden
 package sqltext

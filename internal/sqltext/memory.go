@@ -46,7 +46,7 @@ func (m *Memory) report(r *Report) *Report {
 	for _, name := range r.Functions {
 		m.key = append(append(m.key, name...), 0)
 	}
-	details := len(r.Names) + len(r.ResetNames) + len(r.Parameters) + len(r.Locals) + len(r.Drops) + len(r.Executes) + len(r.Channels) + len(r.Subjects)
+	details := len(r.Names) + len(r.ResetNames) + len(r.Parameters) + len(r.Locals) + len(r.Drops) + len(r.Executes) + len(r.Library) + len(r.Channels) + len(r.Subjects)
 	shared := !r.Signals && len(m.key) <= maxKey && details == 0
 	if known := m.reports[string(m.key)]; shared && known != nil {
 		return known

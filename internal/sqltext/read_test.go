@@ -18,6 +18,9 @@ func (d Does) String() string {
 			on = append(on, name)
 		}
 	}
+	if d&Loads != 0 {
+		on = append(on, "loads")
+	}
 	return strings.Join(on, " ")
 }
 

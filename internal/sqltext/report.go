@@ -10,24 +10,26 @@ type Does uint32
 
 // What it may do.
 const (
-	Sets         Does = 1 << iota // gives settings another value: Report.Names
-	Resets                        // leads some settings back to the values of the login: Report.ResetNames
-	ResetsAll                     // leads all back
-	Keeps                         // leaves something in the server that cannot go elsewhere
-	Frees                         // removes such things
-	Listens                       // LISTEN, UNLISTEN: Report.Channels
-	Hidden                        // runs what cannot be seen here
-	Sticks                        // leaves state that no query shows
-	Sequences                     // asks for the last value that this session had of a sequence
-	Leaves                        // plainly Keeps something beyond its transaction, if it succeeds
-	Reinterprets                  // changes how the server reads later texts, by settings or definitions, perhaps only until the transaction ends
-	TooLong                       // was not read
-	Clears                        // drops all prepared statements
-	Calls                         // Report.Functions, or a procedure: the catalog says what they do
-	Prepares                      // SQL's PREPARE
-	SetsUnread                    // is TooLong, and may be a LOAD or a SET for the session
-	SizesBuffers                  // sets TempBuffers, perhaps only until the transaction ends
-	Lasts                         // Sticks, and only the end of the connection removes that state
+	Sets           Does = 1 << iota // gives settings another value: Report.Names
+	Resets                          // leads some settings back to the values of the login: Report.ResetNames
+	ResetsAll                       // leads all back
+	Keeps                           // leaves something in the server that cannot go elsewhere
+	Frees                           // removes such things
+	Listens                         // LISTEN, UNLISTEN: Report.Channels
+	Hidden                          // runs what cannot be seen here
+	Sticks                          // leaves state that no query shows
+	Sequences                       // asks for the last value that this session had of a sequence
+	Leaves                          // plainly Keeps something beyond its transaction, if it succeeds
+	Reinterprets                    // changes how the server reads later texts, by settings or definitions, perhaps only until the transaction ends
+	TooLong                         // was not read
+	Clears                          // drops all prepared statements
+	Calls                           // Report.Functions, or a procedure: the catalog says what they do
+	Prepares                        // SQL's PREPARE
+	SetsUnread                      // is TooLong, and may be a LOAD or a SET for the session
+	SizesBuffers                    // sets TempBuffers, perhaps only until the transaction ends
+	Lasts                           // Sticks, and only the end of the connection removes that state
+	Loads                           // LOAD, which Sticks and Lasts unless the server process has Report.Library already
+	MovesLibraries                  // sets LibraryPath, perhaps only until the transaction ends
 )
 
 // Report is what a text may do to its session. It is not changed any more.
@@ -41,6 +43,7 @@ type Report struct {
 	Locals     []int     // the same for settings that last as long as the transaction
 	Drops      string    // the name in a text that is one DEALLOCATE
 	Executes   string    // the name in a text that is one EXECUTE, also inside EXPLAIN or CREATE TABLE AS
+	Library    string    // the name in a LOAD
 	Channels   []Channel // of LISTEN and UNLISTEN, in order
 	Subjects   []Subject // of the statements that are Vacates or ChangesLogins
 }
@@ -105,6 +108,9 @@ func (r *Report) SetsReading(value func(n int) []byte) bool {
 	}
 	return false
 }
+
+// LibraryPath is the setting that decides which file the name of a library stands for.
+const LibraryPath = "dynamic_library_path"
 
 // TempBuffers is the only setting that a server process refuses to change for the rest of its life, from its first use of a temporary table.
 const TempBuffers = "temp_buffers"

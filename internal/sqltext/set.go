@@ -196,8 +196,11 @@ func (r *reader) assigns(a Assignment) {
 	if a.Local {
 		r.traits |= SetsLocally
 	}
-	if string(a.Name) == TempBuffers {
+	switch string(a.Name) {
+	case TempBuffers:
 		r.Does |= SizesBuffers
+	case LibraryPath:
+		r.Does |= MovesLibraries
 	}
 	if outlivesTransaction := !a.Local || string(a.Name) == "seed"; outlivesTransaction {
 		r.changes(a.Name, a.Back)

@@ -45,7 +45,7 @@ func (r *reader) statement(head Token, defines bool) {
 		return
 	case r.Is(head, "declare", "prepare"): // WITH HOLD is looked for below
 	case r.Is(head, "load"):
-		r.Does |= Sticks | Lasts
+		r.load()
 	case r.Is(head, "do"):
 		r.Does |= Hidden | Keeps
 		for t := r.next(); !t.Ends(); t = r.next() {
@@ -64,6 +64,15 @@ func (r *reader) statement(head Token, defines bool) {
 
 // SharedPrefix begins the names under which servers know the prepared statements that clients share.
 const SharedPrefix = "fencepost_"
+
+// load looks ahead for what follows LOAD. A Report has room for only one library.
+func (r *reader) load() {
+	if r.May(Loads) {
+		r.Does |= Sticks | Lasts
+	}
+	r.Does |= Loads
+	r.Library = string(r.AppendValue(nil, r.Peek()))
+}
 
 // execute looks ahead for what follows EXECUTE.
 func (r *reader) execute() {

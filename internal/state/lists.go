@@ -36,6 +36,15 @@ func items(x Setting) (list []string) {
 	return list
 }
 
+// Libraries returns the names in a setting such as shared_preload_libraries. A server ignores a list in which a name is empty.
+func Libraries(list string) []string {
+	names := items(Setting{"session_preload_libraries", list})
+	if slices.Contains(names, "") {
+		return nil
+	}
+	return names
+}
+
 // setStatement gives a setting its value, until the transaction ends if local.
 func setStatement(x Setting, local bool) string {
 	var b strings.Builder

@@ -58,7 +58,7 @@ func leaseNeedsChannels(l *relay.Lease) bool {
 	mayPin := reach.Does&(catalog.Keeps|catalog.Sticks) != 0
 	mayList := reach.Does&catalog.ListsChannels != 0
 	return mayPin || mayList || slices.ContainsFunc(next.Statements, func(s request.Statement) bool {
-		mayExtendLease := s.MayOpenTransaction() || s.Facts.May(sqltext.Keeps|sqltext.Sticks)
+		mayExtendLease := s.MayOpenTransaction() || s.Facts.May(sqltext.Keeps|sqltext.Sticks|sqltext.Loads)
 		mayCommitBeforeAnError := s.Facts.May(sqltext.Listens) && len(next.Statements) > 1
 		return mayExtendLease || mayCommitBeforeAnError || relay.MayUnlistenUnseen(s.Facts.Session, &reach)
 	})

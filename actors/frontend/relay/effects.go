@@ -13,8 +13,8 @@ import (
 // text (a sqltext.Report), and the functions and triggers that it can reach according to the catalog (a catalog.Reach). Neither says
 // what has really happened. inspect.go asks the server for that when the transaction is over.
 
-// Pinning is what a text shows that would keep the client on its server connection.
-const Pinning = sqltext.Leaves | sqltext.Sticks
+// Pinning is what a text shows that may keep the client on its server connection.
+const Pinning = sqltext.Leaves | sqltext.Sticks | sqltext.Loads
 
 // hiddenCode is the report on code that runs without a text to read.
 var hiddenCode = sqltext.Report{Does: sqltext.Hidden | sqltext.Keeps}
@@ -101,8 +101,8 @@ func (l *Lease) noteTextInSessionMode(facts sqltext.Facts) {
 	if facts.May(sqltext.SizesBuffers) {
 		l.tempBuffers.isResized = true
 	}
-	if facts.May(sqltext.Sticks) {
-		l.noteHiddenState(facts.May(sqltext.Lasts))
+	if facts.May(sqltext.Sticks | sqltext.Loads) {
+		l.noteHiddenState(facts.May(sqltext.Lasts | sqltext.Loads))
 	}
 }
 
@@ -121,6 +121,9 @@ func (l *Lease) combine(shown *sqltext.Report, reach *catalog.Reach) (all sqltex
 	all.Does = asDoings(reach.Does)
 	if shown != nil {
 		all.Does |= shown.Does &^ sqltext.Calls // the catalog has said what the calls do
+		if shown.May(sqltext.Loads) && !l.loadsNothingNew(shown) {
+			all.Does |= sqltext.Sticks | sqltext.Lasts
+		}
 		all.Names = shown.Names
 		all.ResetNames = shown.ResetNames
 		if reach.Does&catalog.Opaque != 0 {
@@ -132,6 +135,15 @@ func (l *Lease) combine(shown *sqltext.Report, reach *catalog.Reach) (all sqltex
 		all.Does |= sqltext.Hidden
 	}
 	return all
+}
+
+// loadsNothingNew reports whether a text's LOAD names a library that the server has preloaded. Apache AGE's drivers send such a LOAD on
+// each connection. The server still runs it, and decides whether the user may.
+func (l *Lease) loadsNothingNew(shown *sqltext.Report) bool {
+	_, hasOwnPath := l.Session.Settings.Value(sqltext.LibraryPath)
+	const mayChangePath = sqltext.MovesLibraries | sqltext.Hidden
+	mayMeanOtherFile := hasOwnPath || shown.May(mayChangePath) || l.Session.Changes.May(sqltext.MovesLibraries)
+	return !mayMeanOtherFile && l.Backend.Login().Origin.HasPreloaded(shown.Library)
 }
 
 // asDoings translates the effects of code into the terms of a report on a text.

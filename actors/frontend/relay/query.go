@@ -55,7 +55,11 @@ func (r *Pass) editQuery(m request.Message) *pgerr.Error {
 
 // refusesAsPinning reports whether the last text would pin the client although the settings say pin = "refuse".
 func (r *Pass) refusesAsPinning() bool {
-	return r.Route.RefusePins && r.Text.Facts.May(Pinning)
+	return r.Route.RefusePins && r.wouldPin(r.Text.Facts.Session)
+}
+
+func (l *Lease) wouldPin(shown *sqltext.Report) bool {
+	return shown.May(Pinning&^sqltext.Loads) || shown.May(sqltext.Loads) && !l.loadsNothingNew(shown)
 }
 
 // CanReplaceQuery reports whether the server would run a Query now, and its answer could be told from others.
