@@ -7,7 +7,7 @@ import (
 	"fencepost/actors/lane"
 )
 
-// This file has the table of rules, and runs them (docs/dev/decisions/0121-rules-of-the-diagnosis.md).
+// This file has the table of rules, and runs them (docs/dev/decisions/0120-rules-of-the-diagnosis.md).
 
 // kind names a rule and its findings in the table explains.
 type kind string
