@@ -57,6 +57,8 @@ type course struct {
 	hasCopyInput     bool
 	// batch counts the Syncs that the server answers.
 	batch uint32
+	// lastFailure is explained at LastFailure.
+	lastFailure uint32
 	// aboutStatements counts the open messages whose owner IsAboutStatements.
 	aboutStatements int32
 }
@@ -249,6 +251,15 @@ func (c *Conversation) Batch() uint32 { return c.batch }
 // Positions are those of the oldest open message and of the next one to be sent, among all since Reset. They wrap around.
 func (c *Conversation) Positions() (head, next uint32) {
 	return c.open.origin + uint32(c.open.head), c.open.origin + uint32(len(c.open.messages))
+}
+
+// LastFailure is the position of the message that the latest ErrorResponse has answered.
+func (c *Conversation) LastFailure() uint32 { return c.lastFailure }
+
+// HasLaterRequest reports whether the server would go on with other messages if the oldest open one failed.
+func (c *Conversation) HasLaterRequest() bool {
+	earlier := c.open.all()[:max(0, c.open.len()-1)]
+	return slices.ContainsFunc(earlier, func(m Message) bool { return endsRequest(m.Type) })
 }
 
 // RunsBeforeLast reports whether the server may be at work although it has only a part of the last message that was sent.

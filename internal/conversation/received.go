@@ -150,6 +150,7 @@ func (c *Conversation) dropLateCopy() {
 
 // failed strikes out what the server skips after an error.
 func (c *Conversation) failed(next Message) {
+	c.lastFailure, _ = c.Positions()
 	unreadSyncs := c.syncsInCopy
 	c.endCopy()
 	if next.Type == 0 || endsRequest(next.Type) {

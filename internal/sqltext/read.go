@@ -131,6 +131,9 @@ func (r *reader) read() Facts {
 		r.Does |= anything
 	}
 	if r.Unsure || f.Statements > 1 {
+		if r.Drops != "" {
+			r.Does |= DropsSome
+		}
 		r.Drops = ""
 		r.Executes = ""
 	}

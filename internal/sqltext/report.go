@@ -30,6 +30,7 @@ const (
 	Lasts                           // Sticks, and only the end of the connection removes that state
 	Loads                           // LOAD, which Sticks and Lasts unless the server process has Report.Library already
 	MovesLibraries                  // sets LibraryPath, perhaps only until the transaction ends
+	DropsSome                       // has a DEALLOCATE among other statements or in a DO block, so that Report.Drops is empty
 )
 
 // Report is what a text may do to its session. It is not changed any more.

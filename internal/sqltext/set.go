@@ -293,6 +293,8 @@ func (r *reader) code(body []byte, deeper bool) {
 		switch {
 		case in.Is(t, "set"):
 			in.set(t)
+		case in.Is(t, "deallocate"):
+			r.Does |= DropsSome
 		case t.Sign == '(' && in.Spells(last, "set_config"):
 			in.Does = 0 // an UPDATE may SET a column named seed
 			if in.setConfig(); in.Does&Sticks != 0 || len(in.Parameters) > 0 {

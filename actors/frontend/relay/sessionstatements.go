@@ -22,7 +22,7 @@ import (
 const (
 	maxSessionNames = 2048
 	maxSessionText  = 256
-	// A text that NeedsResponder may be longer, while the client has few statements.
+	// A text that NeedsResponder may be longer, while the client has few long ones. As many such statements still fit into a full table.
 	maxResponderText, maxResponderTexts = 16 << 10, 256
 )
 
@@ -37,12 +37,21 @@ type SessionStatement struct {
 	Outcome outcome.Statement
 
 	mayExist, mayCommitInSteps bool
-	// batch is the one in which its Parse was sent.
-	batch uint32
+	// mayBeGone says that the name may be free, so that SQL's PREPARE could take it.
+	mayBeGone bool
+	// batch and position say where in the conversation its Parse was sent.
+	batch, position uint32
 }
+
+func (s SessionStatement) isCertain() bool { return s.mayExist && !s.mayBeGone }
+
+// precedes reports whether its Parse was sent before a position. Positions wrap around.
+func (s SessionStatement) precedes(position uint32) bool { return int32(s.position-position) < 0 }
 
 // or returns what is known of a statement that may be either.
 func (s SessionStatement) or(other SessionStatement) SessionStatement {
+	s.mayBeGone = !s.isCertain() || !other.isCertain()
+	other.mayBeGone = s.mayBeGone
 	switch {
 	case !s.mayExist:
 		return other
@@ -68,7 +77,7 @@ type SessionStatements struct {
 	unlisted SessionStatement
 	// hasStepwise is set once any statement has had the trait sqltext.CommitsInSteps.
 	hasStepwise bool
-	// MayHaveSQLNames is set once SQL may have prepared a statement. That can take any name unseen.
+	// MayHaveSQLNames is set once SQL may have prepared a statement. That can take any free name unseen.
 	MayHaveSQLNames bool
 }
 
@@ -94,14 +103,18 @@ func needsSessionStatements(m *request.Message, facts *sqltext.Facts) bool {
 func (s *SessionStatements) Find(name []byte) SessionStatement {
 	s.settle()
 	name = request.Significant(name)
-	latest, isListed := s.latest[string(name)]
-	switch {
-	case !isListed:
-		latest = s.unlisted
-	case latest.batch == s.server.Batch(): // If its Parse fails, the server skips the Bind.
-		return latest
+	found, isListed := s.latest[string(name)]
+	if !isListed {
+		found = s.unlisted
 	}
-	return latest.or(s.earlier[string(name)])
+	isInThisBatch := isListed && found.batch == s.server.Batch() // If its Parse fails, the server skips the Bind.
+	if earlier, isUnanswered := s.earlier[string(name)]; isUnanswered && !isInThisBatch {
+		found = found.or(earlier)
+	}
+	if len(name) > 0 && found.mayBeGone && s.MayHaveSQLNames {
+		found.Text = nil
+	}
+	return found
 }
 
 // Note takes a message that is being sent. facts are those of its text, if it has one.
@@ -111,49 +124,87 @@ func (s *SessionStatements) Note(m request.Message, facts sqltext.Facts) {
 	case s.server.Skipping():
 	case m.Type == wire.MsgClose:
 		if object, isWellFormed := m.Object(); isWellFormed && object.IsStatement() {
-			s.change(request.Significant(object.Name), SessionStatement{})
+			s.change(request.Significant(object.Name), SessionStatement{}, maxSessionNames)
 		}
 	case m.HasText():
 		s.MayHaveSQLNames = s.MayHaveSQLNames || facts.May(makesSQLNames)
+		dropsAll := facts.May(sqltext.Clears) && facts.May(sqltext.Frees) // A text that cannot be read only Clears.
+		if dropsAll || facts.May(sqltext.DropsSome) {
+			s.doubtAll()
+		}
 		if m.Type == wire.MsgParse {
 			s.noteParse(m, facts)
 		}
 		// A DEALLOCATE in a Parse may never run, and a statement that commits in steps must not be forgotten.
 		if name := []byte(facts.Deallocates()); len(name) > 0 && (m.Type == wire.MsgQuery || !s.Find(name).mayCommitInSteps) {
-			s.change(name, SessionStatement{})
+			s.change(name, SessionStatement{}, maxSessionNames)
 		}
+	}
+}
+
+// doubtAll is for a text that plainly deallocates statements, but not one by its name. A PREPARE may follow before its answer comes.
+func (s *SessionStatements) doubtAll() {
+	for name, statement := range s.latest {
+		statement.mayBeGone = true
+		s.latest[name] = statement
 	}
 }
 
 func (s *SessionStatements) noteParse(m request.Message, facts sqltext.Facts) {
 	statement := SessionStatement{mayExist: true, mayCommitInSteps: facts.Is(sqltext.CommitsInSteps), batch: s.server.Batch()}
+	_, statement.position = s.server.Positions()
 	s.hasStepwise = s.hasStepwise || statement.mayCommitInSteps
 	parse, isWellFormed := m.Parse()
-	if parse.Text == nil { // The name has not arrived yet, so it may be any.
+	if parse.Text == nil { // The name has not arrived yet, so it may be any that is free.
 		s.unlisted = SessionStatement{mayExist: true, mayCommitInSteps: s.hasStepwise}
-		clear(s.latest)
+		maps.DeleteFunc(s.latest, func(name string, listed SessionStatement) bool {
+			_, isUnanswered := s.earlier[name]
+			return name == "" || isUnanswered || !listed.isCertain()
+		})
 		return
 	}
-	isShort := len(parse.Name) > 0 && len(parse.Text) <= maxSessionText
-	isForResponder := NeedsResponder(facts) && len(parse.Text) <= maxResponderText && len(s.latest) < maxResponderTexts
-	if isWellFormed && (isShort || isForResponder) {
+	if isWellFormed && s.keepsText(parse, facts) {
 		statement.Text = bytes.Clone(parse.Text)
 	}
-	s.change(parse.Name, statement)
+	maxNames := maxSessionNames
+	if NeedsResponder(facts) {
+		maxNames += maxResponderTexts
+	}
+	s.change(parse.Name, statement, maxNames)
 }
 
-// change notes a Parse, or a Close if the statement is the zero value.
-func (s *SessionStatements) change(name []byte, statement SessionStatement) {
+func (s *SessionStatements) keepsText(parse request.Parse, facts sqltext.Facts) bool {
+	isNamed, isShort := len(parse.Name) > 0, len(parse.Text) <= maxSessionText
+	if !NeedsResponder(facts) || len(parse.Text) > maxResponderText {
+		return isNamed && isShort
+	}
+	return !isNamed || isShort || s.longTexts() < maxResponderTexts
+}
+
+func (s *SessionStatements) longTexts() (count int) {
+	for _, statement := range s.latest {
+		if len(statement.Text) > maxSessionText {
+			count++
+		}
+	}
+	return count
+}
+
+// change notes a Parse, or a Close if the statement is the zero value. A new name is left out if the table has maxNames.
+func (s *SessionStatements) change(name []byte, statement SessionStatement, maxNames int) {
 	key := string(name)
 	before, isListed := s.latest[key]
-	if !isListed && max(len(s.latest), len(s.earlier)) >= maxSessionNames {
+	if !isListed && key != "" && max(len(s.latest), len(s.earlier)) >= maxNames {
 		s.leaveOut(statement)
 		return
 	}
 	if !isListed {
 		before = s.unlisted
 	}
-	s.earlier[key] = before.or(s.earlier[key])
+	if earlier, isUnanswered := s.earlier[key]; isUnanswered {
+		before = before.or(earlier)
+	}
+	s.earlier[key] = before
 	s.latest[key] = statement
 	if !statement.mayExist {
 		delete(s.latest, key)
@@ -180,12 +231,20 @@ func (s *SessionStatements) settle() {
 	}
 }
 
-// failed takes answers that have an error. Any unanswered change may be the message that has failed, or may have been skipped.
+// failed takes answers that have an error. A Parse before it has succeeded. Any other change may have failed, or have been skipped.
 func (s *SessionStatements) failed(answers conversation.Answers) {
-	unseen := SessionStatement{mayExist: slices.ContainsFunc(answers, saysNameIsTaken)}
+	isNameTaken := slices.ContainsFunc(answers, saysNameIsTaken)
+	failure := s.server.LastFailure()
+	isOnlyFailure := !s.server.HasLostTrack() && !slices.ContainsFunc(answers[slices.IndexFunc(answers, isError)+1:], isError)
 	for name, earlier := range s.earlier {
 		latest, isListed := s.latest[name]
-		either := latest.or(earlier).or(unseen)
+		if isListed && isOnlyFailure && latest.precedes(failure) {
+			continue
+		}
+		either := latest.or(earlier)
+		if isNameTaken && !earlier.isCertain() { // An unseen statement may have the name.
+			either = either.or(SessionStatement{mayExist: true})
+		}
 		if !isListed && len(s.latest) >= maxSessionNames/2 { // Names that are probably closed must not fill the table.
 			s.leaveOut(either)
 		} else {
@@ -195,14 +254,17 @@ func (s *SessionStatements) failed(answers conversation.Answers) {
 	clear(s.earlier)
 }
 
+func isError(a conversation.Answer) bool { return a.Is(wire.MsgErrorResponse) }
+
 func saysNameIsTaken(a conversation.Answer) bool {
-	return a.Is(wire.MsgErrorResponse) && string(a.ErrorFields().Code) == pgerr.DuplicatePreparedStatement
+	return isError(a) && string(a.ErrorFields().Code) == pgerr.DuplicatePreparedStatement
 }
 
-// cleared takes the success of DEALLOCATE ALL or DISCARD ALL. An unanswered Parse may have come after that.
+// cleared takes the success of DEALLOCATE ALL or DISCARD ALL. An unanswered Parse has come after that.
 func (s *SessionStatements) cleared() {
-	maps.DeleteFunc(s.latest, func(name string, _ SessionStatement) bool {
-		_, isUnanswered := s.earlier[name]
-		return name != "" && !isUnanswered
+	oldestOpen, _ := s.server.Positions()
+	maps.DeleteFunc(s.latest, func(name string, statement SessionStatement) bool {
+		_, isUnsettled := s.earlier[name]
+		return name != "" && (!isUnsettled || statement.precedes(oldestOpen))
 	})
 }

@@ -85,3 +85,14 @@ func TestSessionStatementsAreBounded(t *testing.T) {
 		t.Errorf("the table has %d names, and the last is %+v", len(r.latest), r.Find([]byte("last")))
 	}
 }
+
+// A Parse cannot replace a named statement, whatever its own name turns out to be.
+func TestSessionStatementsOutliveAParseWithoutItsName(t *testing.T) {
+	r := newStatementsRig()
+	r.succeed(&pgproto3.Parse{Name: "s", Query: "SELECT 1"})
+	m, _ := request.First(wire.AppendMessages(nil, &pgproto3.Parse{Name: "other", Query: "SELECT 2"})[:wire.HeaderSize+2])
+	r.Note(m, sqltext.Unread())
+	if r.Find([]byte("s")).Text == nil {
+		t.Error("the statement is forgotten")
+	}
+}
