@@ -1,7 +1,6 @@
 package frontend
 
 import (
-	"fencepost/actors/backend"
 	"fencepost/actors/frontend/client"
 	"fencepost/actors/frontend/relay"
 	"fencepost/actors/frontend/reset"
@@ -53,7 +52,7 @@ func (f *Frontend) countOffline(r request.Offline, answer []byte) {
 	f.Counts.CountAnsweredHere(&f.Client, &f.session, f.Conn.Stashed()[:r.Len], answer)
 }
 
-// finishOffline leaves the client's statements and its portal as a server would.
+// finishOffline leaves the client's statements as a server would.
 func (f *Frontend) finishOffline(r request.Offline) {
 	statements := f.offlineStatements()
 	for _, name := range r.Closed {
@@ -64,9 +63,6 @@ func (f *Frontend) finishOffline(r request.Offline) {
 	}
 	if r.DescribesPortal {
 		f.session.DescribesPortals = true
-	}
-	if r.Binds && f.opening != nil {
-		f.opening = openingOf(backend.Begin{Form: backend.PingedBegin, Modes: f.opening.begin.Modes})
 	}
 	wouldEndLease := r.IsComplete && f.opening == nil && !f.session.InSessionMode
 	if wouldEndLease && f.session.Names != nil && f.StatementLimit() == 0 {

@@ -373,3 +373,16 @@ func TestSkippedParseMakesNoSignal(t *testing.T) {
 	c.Says(t, "2 D[f] C[SELECT 1] Z[I]", Bind("", "s", fmt.Sprint(target.PID)), Execute("", 0), Sync)
 	target.Asks(t, "SELECT 1", "1")
 }
+
+// Only a ping leaves an empty statement in the unnamed portal.
+func TestSignalAfterADeferredBeginLeavesNoPortal(t *testing.T) {
+	t.Parallel()
+	l := NewLab(t, "", DeferBegin)
+	target := MustLogin(t, l.Transaction())
+	for _, at := range []Place{l.Direct(), l.Transaction()} {
+		c := MustLogin(t, at)
+		c.Does(t, "BEGIN")
+		sendsAndIgnores(t, c, 1, Parse("", cancelOf(target)), Bind("p", ""), Execute("p", 0), Sync)
+		c.Says(t, "E[34000] Z[E]", Execute("", 0), Sync)
+	}
+}
