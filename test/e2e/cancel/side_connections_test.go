@@ -53,3 +53,18 @@ func TestSideConnectionsAreBounded(t *testing.T) {
 	}
 	Same(t, "the most connections at a time", l.Value("SELECT max(n)::text FROM crowds"), "2")
 }
+
+func TestLateTerminationCancelsFirst(t *testing.T) {
+	t.Parallel()
+	l := NewLab(t, "18")
+	caller, target, gate := MustLogin(t, l.Transaction()), MustLogin(t, l.Transaction()), MustLogin(t, l.Direct())
+	gate.Does(t, "SELECT pg_advisory_lock(7, 7)")
+	l.SQL(`CREATE FUNCTION hang() RETURNS event_trigger LANGUAGE plpgsql AS $$BEGIN
+		IF current_setting('application_name') = 'fencepost terminate' THEN PERFORM pg_advisory_xact_lock_shared(7, 7); END IF;
+	END$$`, "CREATE EVENT TRIGGER hang ON login EXECUTE FUNCTION hang()", "CREATE TABLE kept (n int)", "GRANT ALL ON kept TO PUBLIC")
+	Must(t, target.Send(Query("INSERT INTO kept SELECT 1 FROM pg_sleep(600)")))
+	l.Eventually(1, "wait_event = 'PgSleep'")
+	caller.Says(t, signalDone, Query(terminateOf(target)))
+	l.Eventually(0, "wait_event = 'PgSleep'")
+	gate.Terminate()
+}
