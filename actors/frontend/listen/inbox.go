@@ -14,8 +14,11 @@ const (
 	// maxUnread is how many bytes of notifications may wait for a client. The server sends all notifications of a transaction at once,
 	// so they pile up through no fault of the client.
 	maxUnread = 64 << 20
-	// maxMemory is how much memory they may take for all clients together. Beyond it, each client may have only an equal share.
+	// maxMemory is how much memory they may take for all clients together. Beyond it, each inbox that is not empty may have only an equal share.
 	maxMemory = 256 << 20
+	// minUnread may wait for a client whatever its share, until all together have twice maxMemory. A share counts a notification for
+	// many clients in full, so without this a few clients that hold the memory would let an ordinary broadcast end all others.
+	minUnread = 4 << 20
 	// notificationCost is the memory of a notification beside its message, and entryCost that of its place in one inbox.
 	notificationCost, entryCost = 48, 40
 	// maxConversions is how many notifications one request converts.
@@ -51,7 +54,9 @@ func (l *Channels) notified(all []*channels.Notification) {
 
 // count notes that a notification enters the inbox, if step is 1, or leaves it, if step is -1.
 func (l *Channels) count(n *channels.Notification, step int32) {
+	wasEmpty := l.unread() == 0
 	l.queuedBytes += int(step) * len(n.Message)
+	l.countInbox(wasEmpty)
 	memory := entryCost
 	after := n.Inboxes.Add(step)
 	if before := after - step; before == 0 || after == 0 {
@@ -63,7 +68,22 @@ func (l *Channels) count(n *channels.Notification, step int32) {
 // setDoubtful counts the memory of doubtful too.
 func (l *Channels) setDoubtful(messages []byte) {
 	l.Deps.NotificationBytes.Add(int64(len(messages) - len(l.doubtful)))
+	wasEmpty := l.unread() == 0
 	l.doubtful = messages
+	l.countInbox(wasEmpty)
+}
+
+// unread is the size of all messages that wait.
+func (l *Channels) unread() int { return l.queuedBytes + len(l.doubtful) }
+
+// countInbox keeps the number of inboxes that are not empty.
+func (l *Channels) countInbox(wasEmpty bool) {
+	switch isEmpty := l.unread() == 0; {
+	case wasEmpty && !isEmpty:
+		l.Deps.FilledInboxes.Add(1)
+	case isEmpty && !wasEmpty:
+		l.Deps.FilledInboxes.Add(-1)
+	}
 }
 
 // closeInbox drops all notifications that wait, and those that come later.
@@ -78,10 +98,15 @@ func (l *Channels) closeInbox() {
 // Overflow returns an error, once, if too many notifications wait.
 func (l *Channels) Overflow() *pgerr.Error {
 	limit := maxUnread
-	if l.Deps.NotificationBytes.Load() > maxMemory {
-		limit = min(limit, maxMemory/max(int(l.Deps.Clients.Load()), 1))
+	if total := l.Deps.NotificationBytes.Load(); total > maxMemory {
+		share := maxMemory / max(int(l.Deps.FilledInboxes.Load()), 1)
+		roomForMessages := max(share-len(l.queue)*(notificationCost+entryCost), 0)
+		limit = min(limit, roomForMessages)
+		if total <= 2*maxMemory {
+			limit = max(limit, minUnread)
+		}
 	}
-	if l.queuedBytes+len(l.doubtful) <= limit {
+	if l.unread() <= limit {
 		return nil
 	}
 	l.closeInbox()

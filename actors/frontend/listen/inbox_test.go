@@ -1,7 +1,6 @@
 package listen
 
 import (
-	"sync/atomic"
 	"testing"
 
 	"fencepost/actors/channels"
@@ -10,8 +9,7 @@ import (
 )
 
 func TestLimitForAllListeners(t *testing.T) {
-	deps := &shared.Deps{Clients: new(atomic.Int64)}
-	deps.Clients.Store(100)
+	deps := &shared.Deps{}
 	memory := make([]byte, 60<<20)
 	sized := func(mebibytes int) *channels.Notification {
 		return &channels.Notification{Channel: "a", Message: memory[:mebibytes<<20]}
@@ -27,7 +25,7 @@ func TestLimitForAllListeners(t *testing.T) {
 		}
 	}
 
-	common := sized(60)
+	common, broadcast := sized(60), sized(4)
 	for range 10 {
 		notify("a shared notification counts once", common, false)
 	}
@@ -36,8 +34,11 @@ func TestLimitForAllListeners(t *testing.T) {
 	}
 	notify("above the limit", sized(60), true)
 	notify("the ended client has made room", sized(15), false)
-	notify("above the limit, within its share", sized(2), false)
-	notify("above the limit and its share", sized(3), true)
+	notify("above the limit, within its share", sized(10), false)
+	notify("above the limit and its share", sized(17), true)
+	for range 100 {
+		notify("above its share, but with little unread", broadcast, false)
+	}
 
 	for _, l := range all {
 		l.setDoubtful(memory[:10])
@@ -46,5 +47,35 @@ func TestLimitForAllListeners(t *testing.T) {
 	}
 	if left := deps.NotificationBytes.Load(); left != 0 {
 		t.Errorf("%d bytes are still counted", left)
+	}
+	if left := deps.FilledInboxes.Load(); left != 0 {
+		t.Errorf("%d inboxes are still counted", left)
+	}
+}
+
+func TestShortNotificationsCountWithTheirMemory(t *testing.T) {
+	for _, c := range []struct {
+		others, count int
+		wantEnd       bool
+	}{
+		{maxMemory, 200_000, false},
+		{maxMemory, 300_000, true},
+		{2 * maxMemory, 100_000, false},
+		{2 * maxMemory, 200_000, true},
+	} {
+		deps := &shared.Deps{}
+		deps.NotificationBytes.Store(int64(c.others))
+		var l *Channels
+		short := []*channels.Notification{{Channel: "a", Message: make([]byte, 16)}}
+		for range 16 {
+			l = &Channels{Client: &client.Client{Place: &client.Place{Deps: deps}}, channels: map[string]bool{"a": true}}
+			l.notified(short)
+		}
+		for range c.count {
+			l.notified(short)
+		}
+		if e := l.Overflow(); (e != nil) != c.wantEnd {
+			t.Errorf("%d beside %d bytes: %v", c.count, c.others, e)
+		}
 	}
 }

@@ -92,6 +92,8 @@ type Deps struct {
 	parses     atomic.Uint64 // the prepared.Clock of all loops
 	// NotificationBytes is the memory of the notifications that wait for all clients.
 	NotificationBytes atomic.Int64
+	// FilledInboxes is the number of clients for which any wait.
+	FilledInboxes atomic.Int64
 	// Consoles is how many of Clients are logged in to the console; they hold up no drain.
 	Consoles  atomic.Int64
 	Failovers *FailoverLog    // may be nil
