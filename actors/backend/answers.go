@@ -122,6 +122,7 @@ func (b *Backend) commandComplete(body []byte, seen *Seen) {
 	seen.noteTag(tag)
 	if b.statements.Completed(tag) {
 		seen.StatementsDropped = true
+		seen.DroppedOrLoaded = true
 		seen.endsPart = true
 		b.DoubtPreparedReceipt()
 	}

@@ -41,6 +41,10 @@ type Seen struct {
 	ChangedLogins bool
 	// StatementsDropped stands for DEALLOCATE ALL and DISCARD ALL. That tag is the last answer.
 	StatementsDropped bool
+	// Loaded stands for LOAD.
+	Loaded bool
+	// DroppedOrLoaded is StatementsDropped or Loaded, so that an ordinary answer costs one test for both.
+	DroppedOrLoaded bool
 	// Channels is what the last answer says about LISTEN. Nothing follows that answer in the same call, so the holder learns of each in its order.
 	Channels ChannelsSeen
 
@@ -75,8 +79,12 @@ func (s *Seen) noteTag(tag []byte) {
 		s.PreparedTransaction = true
 	case "COMMIT PREPARED":
 		s.CommittedPrepared = true
-	case "SET", "LOAD":
+	case "SET":
 		s.Set = true
+	case "LOAD":
+		s.Set = true
+		s.Loaded = true
+		s.DroppedOrLoaded = true
 	case "LISTEN":
 		s.noteChannels(Listened)
 	case "UNLISTEN":

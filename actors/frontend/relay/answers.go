@@ -4,7 +4,10 @@ import (
 	"slices"
 
 	"fencepost/actors/backend"
+	"fencepost/actors/frontend/shared"
+	"fencepost/internal/catalog"
 	"fencepost/internal/conversation"
+	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
 
@@ -21,8 +24,13 @@ func (l *Lease) NoteSeen(seen *backend.Seen) {
 // NoteSessionAnswers notes what a chunk of answers says about the client's session.
 func (l *Lease) NoteSessionAnswers(seen *backend.Seen) {
 	session := l.Session
-	if seen.StatementsDropped {
-		l.noteStatementsDropped()
+	if seen.DroppedOrLoaded {
+		if seen.StatementsDropped {
+			l.noteStatementsDropped()
+		}
+		if seen.Loaded {
+			l.noteLoaded()
+		}
 	}
 	if session.Changes != nil {
 		if seen.Channels == backend.Discarded {
@@ -43,6 +51,16 @@ func (l *Lease) noteStatementsDropped() {
 	}
 	if l.sessionStatements != nil {
 		l.sessionStatements.cleared()
+	}
+}
+
+// noteLoaded notes the command tag of a LOAD. The text can hide one from Fencepost, for example with standard_conforming_strings = off.
+func (l *Lease) noteLoaded() {
+	switch {
+	case l.Mode == shared.Session:
+		l.noteHiddenState(true)
+	case !l.Session.Changes.May(sqltext.Loads):
+		l.NoteEffects(&sqltext.Report{Does: sqltext.Sticks | sqltext.Lasts}, &catalog.Reach{})
 	}
 }
 

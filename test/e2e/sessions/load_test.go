@@ -32,6 +32,7 @@ func TestLoadPinsOnlyIfItLoads(t *testing.T) {
 		{[]string{"LOAD 'pg_trgm';" + load}, true},
 		{[]string{load + "SELECT setseed(0.5)"}, true},
 		{[]string{"DO $$BEGIN LOAD 'pg_trgm'; END$$"}, true},
+		{[]string{"SET standard_conforming_strings = off", `SELECT 'a\'b'; LOAD 'pg_trgm'; --'`}, true},
 		{[]string{"SET" + ownPath, load}, true},
 		{[]string{"SET" + ownPath + ";" + load}, true},
 		{[]string{"BEGIN", "SET LOCAL" + ownPath, load, "COMMIT"}, true},
