@@ -32,20 +32,24 @@ func digestOf(settings map[string]string) uint64 {
 }
 
 // settingsRows returns the rows that answer settingsVerb. A row of the second set has an empty third column, for which version 0.4
-// skips it. The databases and the local settings come last, so that the first page has the others.
+// skips it. Version 0.5 reads only the first page, so the databases come late, then the local settings, and last the overrides of
+// users, which it does not compare.
 func (f *fleet) settingsRows() (rows [][]string) {
 	for _, k := range slices.Sorted(maps.Keys(f.settings)) {
 		rows = append(rows, []string{k, f.settings[k]})
 	}
-	var local [][]string
+	var local, ofUsers [][]string
 	for _, k := range slices.Backward(slices.Sorted(maps.Keys(f.alike))) {
-		if drift.IsLocal(k) {
-			local = append(local, []string{k, f.alike[k], ""})
-		} else {
-			rows = append(rows, []string{k, f.alike[k], ""})
+		switch row := []string{k, f.alike[k], ""}; {
+		case strings.HasPrefix(k, drift.Users+"."):
+			ofUsers = append(ofUsers, row)
+		case drift.IsLocal(k):
+			local = append(local, row)
+		default:
+			rows = append(rows, row)
 		}
 	}
-	return append(rows, local...)
+	return slices.Concat(rows, local, ofUsers)
 }
 
 // paginate divides rows into answers that fit into a message, by their numbers. Each but the last ends with a row that has only the
@@ -158,11 +162,18 @@ func (f *fleet) listDiffering(m *member) {
 			break
 		}
 		values := d.ByMember()
-		m.differs = append(m.differs, fmt.Sprintf("%s: %.200q here, %.200q there", d.Key, values["here"], values["there"]))
+		m.differs = append(m.differs, fmt.Sprintf("%s: %s here, %s there", d.Key, shown(values["here"]), shown(values["there"])))
 	}
 	if len(m.differs) > 0 {
 		f.cfg.Log.Warn().Str("member", m.Member).Strs("settings", m.differs).Msg("fleet: a member's settings differ")
 	}
+}
+
+func shown(value string) string {
+	if value == "" {
+		return "not set"
+	}
+	return fmt.Sprintf("%.200q", value)
 }
 
 // alikeOfOlder makes a second set for a member of version 0.4. The two sets write some values differently, so where the first

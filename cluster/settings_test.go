@@ -84,3 +84,22 @@ func TestSettingsOfManyPages(t *testing.T) {
 		}
 	})
 }
+
+func TestUnsetSettingIsNamedSo(t *testing.T) {
+	f := &fleet{cfg: &Config{}, durable: &durable{alike: map[string]string{"databases.a.user": ""}}}
+	m := &member{alike: map[string]string{"databases.a.user": "app"}}
+	f.listDiffering(m)
+	if got := fmt.Sprint(m.differs); got != `[databases.a.user: not set here, "app" there]` {
+		t.Error(got)
+	}
+}
+
+func TestOverridesOfUsersLeaveTheFirstPageToOtherSettings(t *testing.T) {
+	f := &fleet{durable: &durable{alike: map[string]string{"shards.main.hosts": "a", "users": "u0"}}}
+	for n := range maxTexts {
+		f.alike[fmt.Sprintf("users.u%d.reads", n)] = "fresh"
+	}
+	if got := fmt.Sprint(paginate(f.settingsRows())["0"][:2]); got != "[[shards.main.hosts a ] [users u0 ]]" {
+		t.Error(got)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -66,7 +67,15 @@ func splitKey(key string) (section, name, setting string) {
 	return section, rest[:max(dot, 0)], rest[dot+1:]
 }
 
-// IsLocal reports whether members may differ in a key on purpose. It is compared only to explain why one member fails alone.
+// sectionKey is the key of a whole section. A name with a dot is quoted, or the user "app.reads" would pass for a setting of "app".
+func sectionKey(section, name string) string {
+	if strings.Contains(name, ".") {
+		name = strconv.Quote(name)
+	}
+	return section + "." + name
+}
+
+// IsLocal reports whether members may differ in a key on purpose. Such a difference is not reported.
 func IsLocal(key string) bool {
 	section, name, setting := splitKey(key)
 	comparison := config.ComparisonOf(section, setting)
@@ -89,9 +98,10 @@ func (d Difference) HasSettled(now time.Time) bool {
 
 // Compare returns the differences, sorted by key. earlier is its last result.
 func Compare(now time.Time, members []Member, earlier []Difference) (found []Difference) {
-	byKey := tabulate(expandWildcards(members))
+	members = expandWildcards(members)
+	byKey := tabulate(members)
 	for _, key := range slices.Sorted(maps.Keys(byKey)) {
-		if len(byKey[key]) < 2 {
+		if len(byKey[key]) < 2 || byKey.repeatsInherited(key, members) {
 			continue
 		}
 		d := Difference{Key: key, Since: now}
@@ -136,16 +146,46 @@ func tabulate(members []Member) table {
 	return t
 }
 
-// addUnset adds the members that have left a setting of a database or user unset. One that lacks the whole section differs only in that.
+// addUnset adds the members that have left a setting of a user unset. One that lacks the whole section differs only in that.
 func (t table) addUnset(key string, members []Member) {
 	section, name, setting := splitKey(key)
 	for _, m := range members {
 		_, isSet := m.Settings[key]
 		_, isKnown := m.Settings[section+".."+setting]
-		if isKnown && !isSet && !slices.Contains(t[section+"."+name][Absent], m.Name) {
+		if isKnown && !isSet && !slices.Contains(t[sectionKey(section, name)][Absent], m.Name) {
 			t.add(key, "", m.Name)
 		}
 	}
+}
+
+// repeatsInherited reports whether some members override a setting with the value that the others inherit.
+func (t table) repeatsInherited(key string, members []Member) bool {
+	values := t[key]
+	if len(values) != 2 || values[""] == nil {
+		return false
+	}
+	for _, m := range members {
+		if !slices.Contains(values[""], m.Name) {
+			continue
+		}
+		if inherited := m.inherited(key); inherited == "" || values[inherited] == nil {
+			return false
+		}
+	}
+	return true
+}
+
+// inherited returns the value of [fencepost] that applies if the key is unset. It is empty if a user's value depends on the database.
+func (m Member) inherited(key string) string {
+	section, _, setting := splitKey(key)
+	value := m.Settings["fencepost."+setting]
+	overrides := func(database string) bool {
+		return cmp.Or(m.Settings[Databases+"."+database+"."+setting], value) != value
+	}
+	if section == Users && slices.ContainsFunc(m.databases(), overrides) {
+		return ""
+	}
+	return value
 }
 
 // splitList replaces a list of sections by a key for each section.
@@ -167,7 +207,7 @@ func (t table) splitList(list string, members []Member) {
 			if slices.Contains(owners[name], member) {
 				value = Present
 			}
-			t.add(list+"."+name, value, member)
+			t.add(sectionKey(list, name), value, member)
 		}
 	}
 }

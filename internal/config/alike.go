@@ -16,7 +16,7 @@ type Comparison string
 const (
 	CompareData      Comparison = "data"      // The members can disagree about where writes go.
 	CompareBehaviour Comparison = "behaviour" // Clients are treated differently.
-	CompareLocal     Comparison = "local"     // They may differ on purpose. It is compared only to explain why one member fails alone.
+	CompareLocal     Comparison = "local"     // They may differ on purpose. It is sent only because version 0.5 reads it.
 )
 
 var comparedSections = map[string][]setting{
@@ -36,16 +36,15 @@ func ComparisonOf(section, key string) Comparison {
 // Alike returns the settings that the members of a fleet compare, under keys such as "shards.main.on_promotion". The keys
 // "shards", "databases" and "users" have the names of those sections, one on each line. It needs a fleet.
 //
-// There can be thousands of databases and users, so what they leave unset has no key. A key without a name, such as "users..pool_mode",
-// tells the other members that this version would have sent that setting.
+// There can be thousands of users, so what they leave unset has no key. A key without a name, such as "users..pool_mode",
+// tells the other members that this version would have sent that setting. Databases have all their keys, because version 0.5 needs them.
 func (c *Config) Alike() map[string]string {
 	all := map[string]string{
 		"shards":    strings.Join(slices.Sorted(maps.Keys(c.Shards)), "\n"),
 		"databases": strings.Join(slices.Sorted(maps.Keys(c.Databases)), "\n"),
 	}
 	add := func(prefix string, section any, settings []setting) {
-		kind, name, _ := strings.Cut(prefix, ".")
-		omitsUnset := name != "" && kind != "shards"
+		omitsUnset := strings.HasPrefix(prefix, "users.") && prefix != "users."
 		for _, s := range settings {
 			if s.compare == "" {
 				continue
@@ -55,7 +54,6 @@ func (c *Config) Alike() map[string]string {
 			}
 		}
 	}
-	add("databases.", &Database{}, databaseSettings)
 	add("users.", &User{}, userSettings)
 	add("fencepost", &c.Fencepost, fencepostSettings)
 	if !c.looksUp() { // Otherwise a user need not be listed.
