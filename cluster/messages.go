@@ -134,7 +134,6 @@ type (
 		Verb     string
 		Args     []string
 		From     string // the member that asks
-		FromBoot evidence.Boot
 		Deadline time.Time
 		Reply    *actor.PID
 	}

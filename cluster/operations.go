@@ -79,7 +79,7 @@ func (f *fleet) serve(ctx actor.Context, now time.Time, from *member, l *message
 	f.requestID++
 	e := &servedRequest{from: from, request: l.request, deadline: now.Add(min(l.left, time.Hour)), digest: l.tail}
 	f.served[f.requestID] = e
-	ctx.Send(f.attached.Operations, &Operation{ID: f.requestID, Verb: l.verb, Args: l.args, From: from.Member, FromBoot: from.Boot,
+	ctx.Send(f.attached.Operations, &Operation{ID: f.requestID, Verb: l.verb, Args: l.args, From: from.Member,
 		Deadline: e.deadline, Reply: ctx.Self()})
 }
 

@@ -57,10 +57,8 @@ type Backend struct {
 	clock  *eventloop.Clock
 	lane   *actor.PID
 	target Target
-	epoch  uint64
 	system *actor.ActorSystem
 	mb     *eventloop.Mailbox
-	self   *actor.PID
 
 	// dial sets stopDial and dialledAt. The others are there once the login has succeeded.
 	stopDial  context.CancelFunc
@@ -122,8 +120,8 @@ type Backend struct {
 }
 
 // New makes the actor. The lane spawns it on loop with mailbox mb. It begins to dial when it is started.
-func New(id uint64, deps *Deps, loop eventloop.Loop, mb *eventloop.Mailbox, lane *actor.PID, owner any, target Target, epoch uint64) *Backend {
-	b := &Backend{id: id, leases: deps.Leases(), owner: owner, deps: deps, loop: loop, clock: loop.Clock(), mb: mb, lane: lane, target: target, epoch: epoch}
+func New(id uint64, deps *Deps, loop eventloop.Loop, mb *eventloop.Mailbox, lane *actor.PID, owner any, target Target) *Backend {
+	b := &Backend{id: id, leases: deps.Leases(), owner: owner, deps: deps, loop: loop, clock: loop.Clock(), mb: mb, lane: lane, target: target}
 	b.verifiedAt = loop.Clock().Now() // The server checks the login after this moment.
 	b.bindTimers()
 	return b
@@ -141,7 +139,6 @@ func (b *Backend) Receive(ctx actor.Context) {
 	switch m := ctx.Message().(type) {
 	case *actor.Started:
 		b.system = ctx.ActorSystem()
-		b.self = ctx.Self()
 		if b.login == nil {
 			b.dial()
 		} else {
@@ -225,10 +222,10 @@ func (b *Backend) end(expected bool, why error) {
 		holder.ServerLost(pgerr.ServerLost(hadWork).WithCause(why))
 	}
 	if wasDialling {
-		b.send(&DialFailed{Backend: b, Epoch: b.epoch, Err: pgerr.CannotConnect(why), Cause: why, Aborted: expected})
+		b.send(&DialFailed{Backend: b, Err: pgerr.CannotConnect(why), Cause: why, Aborted: expected})
 		return
 	}
-	b.send(&Lost{Backend: b, Epoch: b.epoch, Expected: expected, Doubts: raisedDoubt, Code: b.lastCode, Err: why})
+	b.send(&Lost{Backend: b, Expected: expected, Doubts: raisedDoubt, Code: b.lastCode, Err: why})
 }
 
 var terminate = wire.AppendTerminate(nil)

@@ -47,7 +47,7 @@ func TestDialFails(t *testing.T) {
 				began := time.Now()
 				r.dial()
 				m := hear[*backend.DialFailed](r)
-				if m.Err.Code != tc.code || m.Rejected != tc.rejected || m.Epoch != 7 {
+				if m.Err.Code != tc.code || m.Rejected != tc.rejected {
 					t.Errorf("%+v", m)
 				}
 				if took := time.Since(began); took > time.Second {

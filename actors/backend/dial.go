@@ -41,13 +41,13 @@ func (b *Backend) dialled(login *Login, err error) {
 	if err != nil {
 		e, rejected := loginError(err)
 		b.phase = gone
-		b.send(&DialFailed{Backend: b, Epoch: b.epoch, Err: e, Cause: err, Rejected: rejected})
+		b.send(&DialFailed{Backend: b, Err: e, Cause: err, Rejected: rejected})
 		return
 	}
 	b.phase = idle
 	b.opened = b.clock.Now()
 	b.idleSince = b.opened
-	b.send(&Opened{Backend: b, Epoch: b.epoch})
+	b.send(&Opened{Backend: b})
 }
 
 // adopt puts the login's socket on the loop.

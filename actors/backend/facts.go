@@ -60,9 +60,6 @@ func (b *Backend) Proof() *Proof { return b.proof }
 // pooler is in between, and the answer to one query says nothing about the next.
 func (b *Backend) Shadowed() bool { return b.shadowed }
 
-// Epoch is that of the view under which the backend was opened.
-func (b *Backend) Epoch() uint64 { return b.epoch }
-
 // OpenedAt is when the login finished.
 func (b *Backend) OpenedAt() time.Time { return b.opened.Time() }
 

@@ -79,17 +79,13 @@ type Interrupted struct {
 	Spared bool
 }
 
-// Messages from a backend to its lane. Epoch is that of the view under which the backend was opened.
+// Messages from a backend to its lane.
 type (
 	// Opened says that the backend is logged in and at rest.
-	Opened struct {
-		Backend *Backend
-		Epoch   uint64
-	}
+	Opened struct{ Backend *Backend }
 	// DialFailed says that it could not be opened. Rejected: the server answered, with Err; else it could not be reached.
 	DialFailed struct {
 		Backend  *Backend
-		Epoch    uint64
 		Err      *pgerr.Error
 		Cause    error // what Err was made of
 		Rejected bool
@@ -132,7 +128,6 @@ type (
 	// the SQLSTATE of the last words of the server about itself, "" if there were none.
 	Lost struct {
 		Backend  *Backend
-		Epoch    uint64
 		Expected bool
 		Doubts   bool
 		Code     string

@@ -45,19 +45,19 @@ func (p *Parcel) Remote() netip.AddrPort { return p.socket.RemoteAddr() }
 
 // Home is the new place of a parcel's Backend, whose actor has just been spawned.
 type Home struct {
-	System     *actor.ActorSystem
-	Loop       eventloop.Loop
-	Clock      *eventloop.Clock // of Loop
-	Mailbox    *eventloop.Mailbox
-	Lane, Self *actor.PID
-	Owner      any
-	Target     Target // replaces all but the host, because the callbacks of the last lane belong to another loop
+	System  *actor.ActorSystem
+	Loop    eventloop.Loop
+	Clock   *eventloop.Clock // of Loop
+	Mailbox *eventloop.Mailbox
+	Lane    *actor.PID
+	Owner   any
+	Target  Target // replaces all but the host, because the callbacks of the last lane belong to another loop
 }
 
 // Open puts the connection on its new loop, where it may be granted at once. After an error it is closed.
 func (p *Parcel) Open(h Home) (err error) {
 	b := p.Backend
-	b.system, b.loop, b.mb, b.lane, b.self, b.owner = h.System, h.Loop, h.Mailbox, h.Lane, h.Self, h.Owner
+	b.system, b.loop, b.mb, b.lane, b.owner = h.System, h.Loop, h.Mailbox, h.Lane, h.Owner
 	b.clock = h.Clock
 	h.Target.Host, h.Target.Name = b.target.Host, b.target.Name // Target.Hosts may have chosen them at the login.
 	b.target = h.Target

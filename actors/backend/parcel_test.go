@@ -28,13 +28,12 @@ func TestMovedBackendAsksItsNewLane(t *testing.T) {
 			r.system.Root.Stop(r.pid)
 			home := backend.Home{System: r.system, Loop: r.loop, Clock: r.loop.Clock(), Lane: r.lane,
 				Target: backend.Target{Host: "a list of hosts", PresentSource: sourceOf("second")}}
-			var err error
-			home.Self, err = eventloop.NewSpawner(r.loop).SpawnNamed(r.system.Root, "b2", func(mb *eventloop.Mailbox) actor.Actor {
+			pid, err := eventloop.NewSpawner(r.loop).SpawnNamed(r.system.Root, "b2", func(mb *eventloop.Mailbox) actor.Actor {
 				home.Mailbox = mb
 				return parcel.Backend
 			})
 			if err == nil {
-				r.pid, err = home.Self, parcel.Open(home)
+				r.pid, err = pid, parcel.Open(home)
 			}
 			side := parcel.Backend.SameServer("side")
 			if err != nil || asked != "second" || side.Host != r.target.Host {

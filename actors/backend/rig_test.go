@@ -133,7 +133,7 @@ func (r *rig) dial() {
 	r.on(func() {
 		var err error
 		r.pid, err = eventloop.NewSpawner(r.loop).SpawnNamed(r.system.Root, "b1", func(mb *eventloop.Mailbox) actor.Actor {
-			r.b = backend.New(1, r.deps, r.backendLoop, mb, r.lane, nil, r.target, 7)
+			r.b = backend.New(1, r.deps, r.backendLoop, mb, r.lane, nil, r.target)
 			return r.b
 		})
 		if err != nil {
@@ -145,7 +145,7 @@ func (r *rig) dial() {
 func (r *rig) open() {
 	r.t.Helper()
 	r.dial()
-	if m := hear[*backend.Opened](r); m.Backend != r.b || m.Epoch != 7 {
+	if m := hear[*backend.Opened](r); m.Backend != r.b {
 		r.t.Fatalf("opened: %+v", m)
 	}
 }

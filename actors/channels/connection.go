@@ -127,7 +127,7 @@ func (l *listener) giveBack(condition pool.Condition) {
 }
 
 func (l *listener) released(b *backend.Backend, condition pool.Condition) {
-	l.backend, l.requests, l.carry, l.silent, l.failure = nil, nil, nil, false, nil
+	l.backend, l.requests, l.silent, l.failure = nil, nil, false, nil
 	l.abandonConversions()
 	l.channels.root.Send(l.lane, &lane.Checkin{Backend: b, Condition: condition})
 }

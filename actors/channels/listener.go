@@ -36,7 +36,6 @@ type listener struct {
 	backend  *backend.Backend
 	requests []request    // sent and not answered
 	silent   bool         // nothing has come since the last check
-	carry    []byte       // the beginning of a message
 	failure  *pgerr.Error // of the request that is being answered
 
 	roomCheck *roomCheck // nil unless one is under way

@@ -120,7 +120,6 @@ func (f *Frontend) relayReplayed() {
 func (f *Frontend) reportToRecovery(answers []byte) {
 	l := f.lease
 	f.tellRecovery(&recovery.Answered{
-		Lease:   l.number,
 		Answers: answers,
 		TooLong: bytes.Equal(answers, answersTooLong),
 		Status:  l.Server.Status(),

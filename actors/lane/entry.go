@@ -186,7 +186,7 @@ func (hp *hostPool) dial(s *pool.Slot) {
 	hp.reportLogins()
 	s.Owner, s.ID = e, id
 	pid, err := l.spawner.SpawnNamed(l.ctx, fmt.Sprintf("b%d", id), func(mb *eventloop.Mailbox) actor.Actor {
-		e.b = backend.New(id, l.deps.Backend, l.loop, mb, l.self, e, e.target(), l.view.Epoch)
+		e.b = backend.New(id, l.deps.Backend, l.loop, mb, l.self, e, e.target())
 		e.lease.msg.Backend = e.b
 		return strategy.Guarded(e.b)
 	})

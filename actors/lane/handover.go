@@ -180,13 +180,12 @@ func (s *sibling) unpack(p *parcel, clock *eventloop.Clock) bool {
 	e.slot.Owner = e
 	home := backend.Home{System: l.ctx.ActorSystem(), Loop: l.loop, Clock: clock, Lane: l.self, Owner: e, Target: e.target()}
 	l.arrivals++ // the connection's last actor here may still be ending
-	var err error
-	home.Self, err = l.spawner.SpawnNamed(l.ctx, "b"+strconv.FormatUint(e.b.ID(), 10)+"-"+strconv.FormatUint(l.arrivals, 10), func(mb *eventloop.Mailbox) actor.Actor {
+	pid, err := l.spawner.SpawnNamed(l.ctx, "b"+strconv.FormatUint(e.b.ID(), 10)+"-"+strconv.FormatUint(l.arrivals, 10), func(mb *eventloop.Mailbox) actor.Actor {
 		home.Mailbox = mb
 		return strategy.Guarded(e.b)
 	})
 	if err == nil {
-		e.pid, err = home.Self, p.Open(home)
+		e.pid, err = pid, p.Open(home)
 	}
 	if err != nil {
 		e.log(l.deps.Log.Warn()).Err(err).Msg("cannot take a server connection over from another event loop")

@@ -236,7 +236,6 @@ func (f *Follower) Exchanged(x *Exchange) {
 		f.isCertain = f.isCertain && !x.HasFailed()
 	case hasReceipt:
 		t.Receipt = receipt
-		t.HasReceipt = true
 		t.Asked = f.asked
 		t.IsComplete = true
 		t.hasNewWrite = false

@@ -12,10 +12,9 @@ import (
 // Transaction is what is known of a client's open transaction.
 type Transaction struct {
 	Risks Risks
-	// Receipt is the last one, if HasReceipt is set. Asked is when it was sent for.
-	Receipt    Receipt
-	HasReceipt bool
-	Asked      time.Time
+	// Receipt is the last one, if there is any. Asked is when it was sent for.
+	Receipt Receipt
+	Asked   time.Time
 	// IsComplete says that nothing that could write has run after the receipt.
 	IsComplete bool
 	// ChangedTable is a table in which the transaction had changed rows before the receipt, if one is known.

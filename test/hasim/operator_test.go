@@ -123,7 +123,7 @@ func (g *gossip) operate(ctx actor.Context, now time.Time, m *cluster.Operate) {
 		}
 	}
 	g.requests[g.number] = r
-	op := &cluster.Operation{ID: g.number, Verb: m.Verb, Args: m.Args, From: g.p.name, FromBoot: g.boot, Deadline: now.Add(m.Timeout)}
+	op := &cluster.Operation{ID: g.number, Verb: m.Verb, Args: m.Args, From: g.p.name, Deadline: now.Add(m.Timeout)}
 	for _, f := range r.missing[1:] {
 		g.tell(f.p, &asked{g, op})
 	}

@@ -108,7 +108,6 @@ type Machine struct {
 	holder  uint64 // 0: none
 	taken   []taken
 	spoiled bool
-	bugs    int
 }
 
 type taken struct {
@@ -207,6 +206,5 @@ func (m *Machine) find(id uint64) int {
 }
 
 func (m *Machine) bug() []Effect {
-	m.bugs++
 	return []Effect{{Kind: Bug}}
 }

@@ -14,7 +14,6 @@ type (
 	Connected struct{ Lease uint64 }
 	// Answered brings the server's answers to the last Run or Repeat. The receiver owns the slices.
 	Answered struct {
-		Lease   uint64
 		Answers []byte
 		// TooLong says that the answers have exceeded MaxAnswers and are not there.
 		TooLong bool

@@ -141,7 +141,6 @@ type Machine struct {
 	lastLife mono.Time // last close for age
 	seq      int64
 	effects  []Effect
-	bugs     int
 }
 
 // New makes an empty lane.

@@ -93,7 +93,6 @@ func (m *Machine) emit(e Effect) { m.effects = append(m.effects, e) }
 
 // bug reports an event that cannot happen; nothing is granted on it.
 func (m *Machine) bug() {
-	m.bugs++
 	m.emit(Effect{Kind: Bug})
 }
 
