@@ -112,20 +112,6 @@ func (p Params) With(i int, value string) Params {
 	return MakeParams(v)
 }
 
-// Overlay is p with the values of over that are not Unknown.
-func (p Params) Overlay(over []string) Params {
-	if over == nil {
-		return p
-	}
-	v := p.Values()
-	for i, x := range over {
-		if x != Unknown {
-			v[i] = x
-		}
-	}
-	return MakeParams(v)
-}
-
 // Value is the value of one parameter in p, "" if it is not tracked or not known.
 func (n Names) Value(p Params, name string) string {
 	i := n.Index(name)

@@ -19,7 +19,7 @@ func TestParamsKeepValuesApart(t *testing.T) {
 	if b := a.With(2, "y").With(2, "x"); a != b {
 		t.Error("equal values are not the same Params")
 	}
-	want := a.Overlay([]string{Unknown, "German", ""})
+	want := a.With(1, "German").With(2, "")
 	if got := strings.Join(names.SetStatements(a, want), ";"); got != "SET DateStyle='German';SET application_name=''" {
 		t.Errorf("got %s", got)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"fencepost/actors/backend"
+	"fencepost/actors/lane/permits"
 	"fencepost/actors/lane/pool"
 )
 
@@ -93,7 +94,7 @@ func TestFleetLimitFallsAndRises(t *testing.T) {
 		for _, limit := range []int{2, 5, 0, 1, 6} {
 			budgets.SetFleetLimits(map[string]int{onlyHost: limit}, 1)
 			r.sleep(50 * time.Millisecond)
-			if load := budgets.Loads()[onlyHost]; load != (Load{Demand: 6, Held: limit}) || r.server.Open() != limit {
+			if load := budgets.Loads()[onlyHost]; load != (permits.Load{Demand: 6, Held: limit}) || r.server.Open() != limit {
 				r.t.Errorf("limit %d: %+v, and %d connections at the server", limit, load, r.server.Open())
 			}
 		}
@@ -101,7 +102,7 @@ func TestFleetLimitFallsAndRises(t *testing.T) {
 		r.sleep(3500 * time.Millisecond)
 		budgets.SetFleetLimits(nil, 0)
 		r.sleep(time.Millisecond)
-		if load := budgets.Loads()[onlyHost]; load != (Load{}) {
+		if load := budgets.Loads()[onlyHost]; load != (permits.Load{}) {
 			r.t.Errorf("idle, under a limit of 0: %+v", load)
 		}
 		p := r.login(0)

@@ -60,12 +60,13 @@ func TestListen(t *testing.T) {
 			}
 			defer nc.Close()
 			s := get(t, accepted)
+			local := localAddr(s.(*socket).fd, s.(*socket).stream)
 			if network == "unix" {
-				if !s.IsUnix() || s.RemoteAddr().IsValid() || s.LocalAddr().IsValid() {
-					t.Fatalf("unix %v, %v, %v", s.IsUnix(), s.RemoteAddr(), s.LocalAddr())
+				if !s.IsUnix() || s.RemoteAddr().IsValid() || local.IsValid() {
+					t.Fatalf("unix %v, %v, %v", s.IsUnix(), s.RemoteAddr(), local)
 				}
-			} else if s.IsUnix() || s.RemoteAddr().String() != nc.LocalAddr().String() || s.LocalAddr().String() != nc.RemoteAddr().String() {
-				t.Fatalf("addresses %v, %v", s.RemoteAddr(), s.LocalAddr())
+			} else if s.IsUnix() || s.RemoteAddr().String() != nc.LocalAddr().String() || local.String() != nc.RemoteAddr().String() {
+				t.Fatalf("addresses %v, %v", s.RemoteAddr(), local)
 			}
 			if fd := s.(*socket).fd; fd >= 0 && network != "unix" {
 				if v, err := unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NODELAY); v != 1 || err != nil {

@@ -78,8 +78,6 @@ const AcceptPause = time.Second
 type Socket interface {
 	// RemoteAddr is the peer's address; the zero AddrPort for a unix socket.
 	RemoteAddr() netip.AddrPort
-	// LocalAddr is our address; the zero AddrPort for a unix socket.
-	LocalAddr() netip.AddrPort
 	// IsUnix reports whether it is a unix-domain socket.
 	IsUnix() bool
 	// SetOption calls setsockopt with a number. It works on Linux, for a socket that has just been accepted.

@@ -23,13 +23,6 @@ var _ Socket = (*socket)(nil)
 
 func (s *socket) RemoteAddr() netip.AddrPort { return s.remote }
 
-func (s *socket) LocalAddr() netip.AddrPort {
-	if s.taken {
-		return netip.AddrPort{}
-	}
-	return localAddr(s.fd, s.stream)
-}
-
 func (s *socket) IsUnix() bool { return s.unix }
 
 func (s *socket) SetOption(level, name, value int) error {

@@ -126,14 +126,6 @@ func (s *Server) spare(c *eitherConn, is bool) {
 	}
 }
 
-// Addr is the address the server listens on, nil before Listen.
-func (s *Server) Addr() net.Addr {
-	if s.listener == nil {
-		return nil
-	}
-	return s.listener.Addr()
-}
-
 // Stop ends the server: it waits for running requests until ctx ends, then cuts them off. Without a Serve it closes the port that
 // may be open.
 func (s *Server) Stop(ctx context.Context) error {

@@ -109,3 +109,11 @@ func TestTimedStopCutsOff(t *testing.T) {
 		t.Errorf("Stop took %v", took)
 	}
 }
+
+// Addr is the address the server listens on, nil before Listen.
+func (s *Server) Addr() net.Addr {
+	if s.listener == nil {
+		return nil
+	}
+	return s.listener.Addr()
+}

@@ -91,3 +91,8 @@ func (m *Machine) checkWaiters(now mono.Time) error {
 	}
 	return nil
 }
+
+// Busy reports whether the lane still has work: waiters, or backends that are not idle.
+func (m *Machine) Busy() bool {
+	return m.waiters.n > 0 || m.counts[Leased]+m.counts[Cleaning]+m.counts[Dialling]+m.counts[Closing] > 0
+}

@@ -205,11 +205,6 @@ func (m *Machine) Slots(f func(*Slot)) {
 // Paused reports whether grants are held back.
 func (m *Machine) Paused() bool { return m.paused }
 
-// Busy reports whether the lane still has work: waiters, or backends that are not idle.
-func (m *Machine) Busy() bool {
-	return m.waiters.n > 0 || m.counts[Leased]+m.counts[Cleaning]+m.counts[Dialling]+m.counts[Closing] > 0
-}
-
 // mine reports whether a slot belongs to this machine: after a restart of the lane answers for the slots of the machine
 // before it may still come in.
 func (m *Machine) mine(s *Slot) bool {
