@@ -6,12 +6,6 @@ type Event interface{ event() }
 type (
 	// Checkout puts a waiter in the queue; answered by Grant or Refuse, unless abandoned.
 	Checkout struct{ Waiter *Waiter }
-	// Spoiled says that the backend just granted turned out to be unusable: it is closed and the waiter, which does not
-	// count as answered, keeps its turn.
-	Spoiled struct {
-		Slot   *Slot
-		Waiter *Waiter
-	}
 	// Warm sets how many backends are to be open even without waiters, besides Config.MinSize.
 	Warm struct{ N int }
 	// Rejoin puts a waiter that was withdrawn elsewhere, or whose backend was not granted after all, in the queue at its
@@ -79,7 +73,6 @@ type (
 )
 
 func (Checkout) event()   {}
-func (Spoiled) event()    {}
 func (Warm) event()       {}
 func (Rejoin) event()     {}
 func (Kick) event()       {}

@@ -49,12 +49,9 @@ func (w *world) impossible() (events []Event) {
 		if st != Leased && st != Closing {
 			events = append(events, Checkin{s, Clean}, Checkin{s, Broken})
 		}
-		if st == Leased && len(w.queue) > 0 {
-			events = append(events, Spoiled{s, w.queue[0]})
-		}
 	}
 	if len(w.queue) > 0 {
-		events = append(events, Checkout{w.queue[0]})
+		events = append(events, Checkout{w.queue[0]}, Rejoin{w.queue[0]})
 	}
 	return append(events, nil)
 }

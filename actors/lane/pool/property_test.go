@@ -173,8 +173,9 @@ func (w *world) grant(e Effect) {
 	w.slots[e.Slot] = Leased
 	if w.rand.IntN(20) == 0 {
 		w.spoiled++
+		w.feed(Checkin{e.Slot, Broken})
 		w.queue = append([]*Waiter{e.Waiter}, w.queue...)
-		w.feed(Spoiled{e.Slot, e.Waiter})
+		w.feed(Rejoin{e.Waiter})
 		return
 	}
 	w.holders[e.Slot] = e.Waiter

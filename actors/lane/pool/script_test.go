@@ -16,7 +16,7 @@ import (
 //	new min=1 idle=10s lifetime=1h retry=15s concurrency=8 round-robin sessions size=4   a machine, and the time is 0 again
 //	run                        one event a line, answered by the effects it had:
 //	  +100ms                   time passes (no event)
-//	  checkout NAME [LIMIT]    abandon NAME       spoiled SLOT NAME
+//	  checkout NAME [LIMIT]    abandon NAME
 //	  checkin SLOT clean|dirty|broken             opened SLOT    failed SLOT [busy|denied]    cleaned SLOT    lost SLOT
 //	  permits N   tick   warm N   pause   resume   reconnect   drain   give-up   configure key=value...
 //	  withdraw NAME...         rejoin NAME        kick   abort   setback              retire SLOT
@@ -123,8 +123,6 @@ func (s *scene) step(w *script.Words) []Effect {
 		ev = Configure{s.cfg}
 	case "abandon":
 		ev = Abandon{waiter()}
-	case "spoiled":
-		ev = Spoiled{slot(), waiter()}
 	case "rejoin":
 		ev = Rejoin{waiter()}
 	case "opened":

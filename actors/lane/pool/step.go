@@ -22,8 +22,6 @@ func (m *Machine) Step(now mono.Time, ev Event) []Effect {
 	switch e := ev.(type) {
 	case Checkout:
 		m.checkout(now, e.Waiter)
-	case Spoiled:
-		m.spoiled(now, e.Slot, e.Waiter)
 	case Warm:
 		m.warm = e.N
 		m.attempts.nextSpare = 0
@@ -176,18 +174,6 @@ func (m *Machine) checkin(now mono.Time, s *Slot, c Condition) {
 		m.attempts.setbacks = 0
 		m.dial(now)
 	}
-}
-
-func (m *Machine) spoiled(now mono.Time, s *Slot, w *Waiter) {
-	if w.queued {
-		m.bug()
-		return
-	}
-	if m.mine(s) && s.state == Leased {
-		m.close(now, s, WhyBroken)
-	}
-	m.waiters.insert(w)
-	m.serve(now)
 }
 
 func (m *Machine) rejoin(now mono.Time, w *Waiter) {
