@@ -44,7 +44,7 @@ func (m *Machine) server(ev Event) (effects []Effect, possible bool) {
 	case Answered:
 		if now == busy && len(m.asked) == 0 {
 			m.conn = ready
-			m.answered()
+			m.endMoves(present, absent)
 			return nil, true
 		}
 	case Failed:
@@ -185,12 +185,13 @@ func (m *Machine) marked(id uint64) []Effect {
 	return []Effect{Confirm{r.client, id}}
 }
 
-func (m *Machine) answered() {
+// endMoves gives the channels that were joining, and those that were leaving, their new states.
+func (m *Machine) endMoves(afterJoining, afterLeaving state) {
 	for _, c := range m.moving {
 		if c.state == joining {
-			c.state = present
+			c.state = afterJoining
 		} else {
-			c.state = absent
+			c.state = afterLeaving
 		}
 		m.change(c)
 	}
@@ -199,15 +200,7 @@ func (m *Machine) answered() {
 
 // failed refuses those that the server was asked for.
 func (m *Machine) failed() []Effect {
-	for _, c := range m.moving {
-		if c.state == joining {
-			c.state = absent
-		} else {
-			c.state = present
-		}
-		m.change(c)
-	}
-	m.moving = m.moving[:0]
+	m.endMoves(absent, present)
 	return m.refuse(slices.Clone(m.asked))
 }
 
