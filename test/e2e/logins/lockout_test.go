@@ -89,7 +89,10 @@ func TestCatalogReadsLockNoAccount(t *testing.T) {
 			l.KnowsCatalog(c)
 
 			l.setPassword(method, "new")
-			work := func() { c.Does(t, "CREATE TEMPORARY TABLE scratch () ON COMMIT DROP") }
+			work := func() { // Only a read that finds a change logs in.
+				l.SQL("CREATE OR REPLACE FUNCTION changed() RETURNS int LANGUAGE sql AS 'SELECT 1'")
+				c.Does(t, "SELECT 1")
+			}
 			Await(t, "a read of the catalog", func() bool {
 				work()
 				return l.failures() > 0
