@@ -45,7 +45,8 @@ func isBlocked(h *survey.Holder) bool {
 	if h.Wait == nil || h.InState < frontend.LongWait {
 		return false
 	}
-	return h.Wait.ForStandby || h.Wait.Root != nil && !h.Wait.IsAdvisory
+	waitsForLock := h.Wait.Root != nil || h.Wait.ForLock && !h.Wait.IsBrief
+	return h.Wait.ForStandby || waitsForLock && !h.Wait.IsAdvisory
 }
 
 func findBlocked(run *check, p *survey.Pool) {
@@ -64,6 +65,10 @@ func findBlocked(run *check, p *survey.Pool) {
 		waiting(len(c.holders), "statement"), oldest.Host, c.Pool.ServerUser, prose.Duration(oldest.InState))
 	if c.root != nil {
 		f.fact("%s", c.describeBlockers())
+	} else if c.cause == locked {
+		f.Headline = "Clients of database " + c.Pool.Database + " wait for a lock" // The crowd's own headline is for a full pool.
+		f.key = f.Headline
+		f.fact("No single transaction has been found so far that holds the lock for long. If one does, SHOW HOLDERS names it.")
 	}
 	f.Statements = c.Statements()
 	f.Steps = c.steps()

@@ -64,3 +64,17 @@ func TestAdviceOnServerWaits(t *testing.T) {
 	mostlySlow := []survey.Holder{activeHolder(&survey.ServerWait{ForLock: true}), activeHolder(&survey.ServerWait{}), activeHolder(&survey.ServerWait{})}
 	has(t, crowd(app, time.Minute, mostlySlow).Cause(), "3 server connections in use. Of these, 2 are", "slow queries")
 }
+
+func TestOnlyLongLockWaitsAreReported(t *testing.T) {
+	t.Parallel()
+	long := activeHolder(&survey.ServerWait{ForLock: true})
+	young := long
+	young.InState = frontend.LongWait / 2
+	slowStatement := activeHolder(&survey.ServerWait{ForLock: true, IsBrief: true})
+	advisory := activeHolder(&survey.ServerWait{ForLock: true, IsAdvisory: true})
+	for i, h := range []*survey.Holder{&long, &young, &slowStatement, &advisory} {
+		if isBlocked(h) != (h == &long) {
+			t.Errorf("holder %d: blocked is %t", i, isBlocked(h))
+		}
+	}
+}

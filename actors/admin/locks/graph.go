@@ -19,8 +19,8 @@ type Process struct {
 	Blockers []uint32
 	// StrongLock is the mode for which it waits on a table or an index, if that is stronger than what queries and writes of rows take.
 	StrongLock string
-	// HadItsTurn is set for a root that has released its lock while it was watched.
-	HadItsTurn bool
+	// IsUnconfirmed is set for a root that is still being watched, or has released its lock meanwhile.
+	IsUnconfirmed bool
 
 	// The server shows the remaining fields only to the process's own role and to members of pg_read_all_stats.
 	State, WaitEvent string

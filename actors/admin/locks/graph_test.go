@@ -56,17 +56,40 @@ func TestKeepsLock(t *testing.T) {
 	const root, waiter = 1, 2
 	earlier := &Process{PID: root, InTransaction: time.Minute}
 	for name, c := range map[string]struct {
-		inTransaction time.Duration
-		blockers      []uint32
-		want          bool
+		now       Process
+		blockers  []uint32
+		waitEvent string
+		want      bool
 	}{
-		"the waiter has given up":   {time.Minute + time.Second, nil, true},
-		"an advisory lock":          {0, []uint32{root}, true},
-		"it has committed":          {0, nil, false},
-		"it has begun its next one": {time.Second / 2, nil, false},
+		"the waiter has given up":     {Process{InTransaction: time.Minute + time.Second}, nil, "", true},
+		"an advisory lock":            {Process{}, []uint32{root}, "advisory", true},
+		"a hidden root":               {Process{User: "other"}, []uint32{root}, "relation", true},
+		"a statement that commits":    {Process{State: "active", InState: time.Minute}, []uint32{root}, "relation", true},
+		"it has committed":            {Process{}, nil, "", false},
+		"it has begun its next one":   {Process{InTransaction: time.Second / 2}, nil, "", false},
+		"it has taken the lock again": {Process{InTransaction: time.Second / 2}, []uint32{root}, "transactionid", false},
 	} {
-		later := &Graph{Processes: map[uint32]*Process{root: {PID: root, InTransaction: c.inTransaction}, waiter: {PID: waiter, Blockers: c.blockers}}}
+		c.now.PID = root
+		later := &Graph{Processes: map[uint32]*Process{root: &c.now, waiter: {PID: waiter, Blockers: c.blockers, WaitEvent: c.waitEvent}}}
 		if later.keepsLock(earlier, []uint32{waiter}, time.Second) != c.want {
+			t.Errorf("%s: want %t", name, c.want)
+		}
+	}
+}
+
+func TestHasJustBegunToWait(t *testing.T) {
+	for name, c := range map[string]struct {
+		rootAge  time.Duration
+		ofSecond []uint32
+		want     bool
+	}{
+		"alone behind a young root": {time.Millisecond, nil, true},
+		"in a queue":                {time.Millisecond, []uint32{2}, false},
+		"behind an old root":        {time.Minute, nil, false},
+		"behind a hidden root":      {0, nil, false},
+	} {
+		g := &Graph{Processes: map[uint32]*Process{1: {PID: 1, InTransaction: c.rootAge}, 2: {PID: 2, Blockers: []uint32{1}}, 3: {PID: 3, Blockers: c.ofSecond}}}
+		if g.HasJustBegunToWait(2, time.Second) != c.want {
 			t.Errorf("%s: want %t", name, c.want)
 		}
 	}

@@ -66,14 +66,15 @@ const strongLocksQuery = `SELECT json_build_object('PID', pid, 'StrongLock', mod
 WHERE pid IN (%s) AND NOT granted AND locktype = 'relation' AND mode NOT IN ('AccessShareLock', 'RowShareLock', 'RowExclusiveLock')`
 
 // Read finds out who blocks the given processes, on a short connection of its own. It tries a further login only if those before have
-// failed, or may not see what a root does. Neither list may be empty. A root is watched for the given time, unless it has been
-// idle for that long. Read blocks until ctx ends at most.
-func Read(ctx context.Context, dialer backend.Dialer, logins []backend.Target, pids []uint32, watch time.Duration) (*Graph, error) {
+// failed, or may not see what a root does. Neither list may be empty. A root is watched for a second, unless it has been idle for
+// that long. Before that, Read calls interim with what it knows so far, which is valid only during the call.
+// Read blocks until ctx ends at most.
+func Read(ctx context.Context, dialer backend.Dialer, logins []backend.Target, pids []uint32, interim func(*Graph)) (*Graph, error) {
 	pids = pids[:min(len(pids), maxStarts)]
 	var partial *Graph
 	var firstErr error
 	for _, login := range logins {
-		graph, err := readAs(ctx, dialer, login, pids, watch)
+		graph, err := readAs(ctx, dialer, login, pids, interim)
 		if err == nil && !graph.hasHiddenBlocker(pids) {
 			return graph, nil
 		}
@@ -86,7 +87,7 @@ func Read(ctx context.Context, dialer backend.Dialer, logins []backend.Target, p
 	return partial, nil
 }
 
-func readAs(ctx context.Context, dialer backend.Dialer, target backend.Target, pids []uint32, watch time.Duration) (*Graph, error) {
+func readAs(ctx context.Context, dialer backend.Dialer, target backend.Target, pids []uint32, interim func(*Graph)) (*Graph, error) {
 	// With SQL_ASCII the server converts nothing, so no character in somebody's statement can fail the query.
 	target.Params = map[string]string{"application_name": "fencepost locks", "client_encoding": "SQL_ASCII"}
 	conn, err := backend.OpenSide(ctx, dialer, target)
@@ -104,7 +105,7 @@ func readAs(ctx context.Context, dialer backend.Dialer, target backend.Target, p
 		return nil, cmp.Or(ctx.Err(), err)
 	}
 	findStrongLocks(ctx, conn, graph)
-	if err := watchRoots(ctx, conn, graph, pids, watch); err != nil {
+	if err := watchRoots(ctx, conn, graph, pids, interim); err != nil {
 		return nil, cmp.Or(ctx.Err(), err)
 	}
 	return graph, nil

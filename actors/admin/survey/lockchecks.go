@@ -24,9 +24,6 @@ const (
 	lockRetryPause = 10 * time.Second
 	// lockCheckLimit bounds the queries of a check. Each login adds server_connect_timeout.
 	lockCheckLimit = 5 * time.Second
-	// A root must keep its lock for rootWatch to be blamed. The first check watches it only for as long as the status page can wait.
-	firstRootWatch = 300 * time.Millisecond
-	rootWatch      = time.Second
 	// lockCheckKept is how long a result can stand in for a check that is still under way.
 	lockCheckKept = 15 * time.Second
 )
@@ -46,7 +43,7 @@ type serverAddress struct{ host, addr string }
 
 type checkedServer struct {
 	running chan struct{} // is closed at the end of the check under way; nil if there is none
-	last    *lockReport   // nil before the first check has ended
+	last    *lockReport   // nil until the first check has a result
 }
 
 // lockReport is the immutable result of a check.
@@ -61,6 +58,7 @@ type ServerWait struct {
 	query      string // the holder's at that time
 	ForLock    bool
 	IsAdvisory bool // the lock is an advisory one
+	IsBrief    bool // the wait for the lock has only just begun, however old the statement is
 	ForStandby bool
 	Root       *LockRoot // nil if no lasting root was found
 	// Ahead are the waiting requests for strong locks that stand between the statement and Root. Cancelling them frees the statement.
@@ -148,12 +146,8 @@ func (c *LockChecks) startIfDue(ops Process, address serverAddress, active []Hol
 	isDue := server.last == nil || time.Since(server.last.ended) >= pause
 	if isDue && server.running == nil {
 		server.running = make(chan struct{})
-		watch := firstRootWatch
-		if server.last != nil && !hasFailed {
-			watch = rootWatch
-		}
 		fail := func(p *guard.Panic) { c.finish(server, &lockReport{err: fmt.Errorf("internal error: %v", p.Reason)}) }
-		guard.Go(fail, func() { c.finish(server, c.check(ops, active, watch)) })
+		guard.Go(fail, func() { c.finish(server, c.check(ops, server, active)) })
 	}
 	if hasFailed {
 		return nil
@@ -171,7 +165,7 @@ func (c *LockChecks) lastReport(address serverAddress) *lockReport {
 }
 
 // check runs on a goroutine of its own, which outlives an impatient caller. It ends within its time limit and ask.Limit.
-func (c *LockChecks) check(ops Process, active []Holder, watch time.Duration) *lockReport {
+func (c *LockChecks) check(ops Process, server *checkedServer, active []Holder) *lockReport {
 	logins := c.logins(&active[0])
 	ctx, cancel := context.WithTimeout(context.Background(), lockCheckLimit+time.Duration(len(logins))*logins[0].Timeout)
 	defer cancel()
@@ -180,7 +174,16 @@ func (c *LockChecks) check(ops Process, active []Holder, watch time.Duration) *l
 		pids[i] = active[i].ServerPID
 	}
 	asked := time.Now()
-	graph, err := locks.Read(ctx, c.Dialer, logins, pids, watch)
+	// The status page cannot wait while a root is watched. Without an earlier report, it would not show that clients are blocked.
+	interim := func(graph *locks.Graph) {
+		waits, err := serverWaits(ops, graph, active, asked)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if server.last == nil && err == nil {
+			server.last = &lockReport{ended: time.Now(), waits: waits}
+		}
+	}
+	graph, err := locks.Read(ctx, c.Dialer, logins, pids, interim)
 	if err != nil {
 		return &lockReport{err: err}
 	}

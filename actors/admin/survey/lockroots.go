@@ -66,7 +66,7 @@ func serverWaits(ops Process, graph *locks.Graph, active []Holder, asked time.Ti
 	byProcess := map[*locks.Process]*LockRoot{}
 	var roots []*LockRoot
 	describe := func(p *locks.Process) *LockRoot {
-		if p != nil && byProcess[p] == nil {
+		if byProcess[p] == nil {
 			byProcess[p] = newLockRoot(p, active[0].Host)
 			byProcess[p].Place = graph.Place(p.PID)
 			roots = append(roots, byProcess[p])
@@ -79,10 +79,16 @@ func serverWaits(ops Process, graph *locks.Graph, active []Holder, asked time.Ti
 		if p == nil {
 			continue
 		}
-		waits[p.PID] = &ServerWait{query: h.Query, ForLock: len(p.Blockers) > 0, ForStandby: p.WaitsForStandby(), Root: describe(graph.Root(p.PID))}
-		waits[p.PID].IsAdvisory = p.WaitEvent == "advisory"
+		wait := &ServerWait{query: h.Query, ForLock: len(p.Blockers) > 0, IsAdvisory: p.WaitEvent == "advisory", ForStandby: p.WaitsForStandby()}
+		waits[p.PID] = wait
+		wait.IsBrief = graph.HasJustBegunToWait(p.PID, LastingRoot)
+		root := graph.Root(p.PID)
+		if root == nil || root.IsUnconfirmed {
+			continue
+		}
+		wait.Root = describe(root)
 		for _, ahead := range graph.Ahead(p.PID) {
-			waits[p.PID].Ahead = append(waits[p.PID].Ahead, describe(ahead))
+			wait.Ahead = append(wait.Ahead, describe(ahead))
 		}
 	}
 	// A client that got its connection after the check began is not the one that the server has named.
@@ -91,10 +97,7 @@ func serverWaits(ops Process, graph *locks.Graph, active []Holder, asked time.Ti
 		return nil, err
 	}
 	for pid, wait := range waits {
-		if wait.Root == nil {
-			continue
-		}
-		if graph.Root(pid).HadItsTurn || !wait.Root.isLasting(graph.Processes[pid], leastAge) {
+		if wait.Root != nil && !wait.Root.isLasting(graph.Processes[pid], leastAge) {
 			wait.Root = nil
 		}
 	}

@@ -249,23 +249,37 @@ func TestTimedLogNamesTheBlocker(t *testing.T) {
 
 // Each client's transaction is old when it gets the row, because it has waited. The test is timed, because each turn must stay short.
 func TestTimedHotRowHasNoBlocker(t *testing.T) {
-	const clients, turns = 20, 20
-	l := &lockLab{Lab: NewLab(t, "18", fmt.Sprint("default_pool_size = ", clients-4))}
-	l.SQL("CREATE TABLE stock AS SELECT 1 AS id", "GRANT ALL ON stock TO PUBLIC")
-	for range clients {
-		l.victims = append(l.victims, l.PatientLogin())
+	const clients, turns = 8, 20
+	for name, size := range map[string]int{"full pool": clients - 2, "pool with room": clients + 2} {
+		t.Run(name, func(t *testing.T) {
+			l := &lockLab{Lab: NewLab(t, "18", fmt.Sprint("default_pool_size = ", size))}
+			l.SQL("CREATE TABLE stock AS SELECT 1 AS id", "GRANT ALL ON stock TO PUBLIC")
+			for range clients {
+				l.victims = append(l.victims, l.PatientLogin())
+			}
+			for range turns {
+				for _, c := range l.victims {
+					Must(t, c.Send(Query("BEGIN; SELECT FROM stock FOR UPDATE; SELECT pg_sleep(0.7); COMMIT")))
+				}
+			}
+			l.Eventually(1, "wait_event = 'PgSleep' AND clock_timestamp() - xact_start > '1.4s'")
+			text := fmt.Sprint(l.Rows("SHOW EXPLANATIONS"))
+			Mentions(t, "the explanation", text, "No single transaction", "hold its locks for a shorter time")
+			Same(t, "it blames a client", strings.Contains(text, "KILL_CLIENT"), false)
+		})
 	}
-	for range turns {
-		for _, c := range l.victims {
-			Must(t, c.Send(Query("BEGIN; SELECT FROM stock FOR UPDATE; SELECT pg_sleep(0.1); COMMIT")))
-		}
-	}
-	l.Eventually(1, "wait_event = 'PgSleep' AND clock_timestamp() - xact_start > '1s'")
-	var text string
-	Await(t, "the locks are checked", func() bool {
-		text = fmt.Sprint(l.Rows("SHOW EXPLANATIONS"))
-		return strings.Contains(text, "The blocker is") || strings.Contains(text, "No single transaction")
-	})
-	Mentions(t, "the explanation", text, "spread its writes over more rows")
-	Same(t, "it blames a client", strings.Contains(text, "KILL_CLIENT"), false)
+}
+
+// The page cannot wait until a busy root has been watched, and explain can. The test is timed, because both wait only so long.
+func TestTimedFirstCheckOfABusyBlocker(t *testing.T) {
+	l := &lockLab{Lab: NewLab(t, "18")}
+	l.SQL("CREATE TABLE stock AS SELECT 1 AS id, '' AS note", "GRANT ALL ON stock TO PUBLIC")
+	Must(t, l.lockRow(l.Transaction()).Send(Query("SELECT pg_sleep(600)")))
+	Must(t, l.PatientLogin().Send(Query("UPDATE stock SET id = 1")))
+	l.Eventually(1, "wait_event_type = 'Lock' AND clock_timestamp() - query_start > '1.1s'")
+	page, err := l.Pooler.Get(t.Context(), "/")
+	Must(t, err)
+	Mentions(t, "the page", page, "wait for a lock")
+	Same(t, "the page blames a client", strings.Contains(page, "KILL_CLIENT"), false)
+	Mentions(t, "the explanation", fmt.Sprint(l.Rows("SHOW EXPLANATIONS")), `application "billing"`, "KILL_CLIENT")
 }
