@@ -3,7 +3,6 @@ package supervisor
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"time"
 
 	"fencepost/actors/frontend/cancelkey"
@@ -302,22 +301,19 @@ func (g *greeter) noteFailedHandshake(err error) {
 }
 
 // noteLackingName is for a client that hangs up before its startup packet. libpq does so after a good handshake, if our certificate lacks
-// the host's name. A client that uses an IP address names no host, like most probes. It counts if it names its protocol, as libpq 17
-// does, or if nobody gets in.
+// the host's name. A client that uses an IP address names no host, like most probes. It counts only if it names its protocol, as libpq 17
+// does. No login was refused, so the metric of those does not count it.
 func (g *greeter) noteLackingName() {
 	agreed := g.conn.TLS()
 	if agreed == nil || agreed.Own == nil {
 		return
 	}
 	host := agreed.ServerName
-	isLikelyClient := agreed.NegotiatedProtocol == tlsconf.ALPN || g.l.s.clients.Load() == 0
-	if host == "" && isLikelyClient {
+	if host == "" && agreed.NegotiatedProtocol == tlsconf.ALPN {
 		host = g.conn.LocalAddr().Addr().Unmap().String()
 	}
 	if host != "" && !tlsconf.Names(agreed.Own, host) {
-		g.NoteError(pgerr.HandshakeFailed(fmt.Sprintf("Fencepost's certificate lacks the name %q, which the client uses", host)).
-			WithHint("Have clients use a name that the certificate has. Or issue client_tls_cert_file for their name too, " +
-				"or add a certificate for it to client_tls_more_certs, and run RELOAD; on the admin console."))
+		g.l.s.sentErrors.Add(g.who, pgerr.CertificateLacksName(host))
 	}
 }
 

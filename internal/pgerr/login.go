@@ -35,6 +35,15 @@ func HandshakeFailed(reason string) *Error {
 		Hint: "Check that the certificates of Fencepost and of the client have not expired, and that each side trusts the other's CA."}
 }
 
+// CertificateLacksName is for a client that hangs up after a good handshake. Like HandshakeFailed, it is for the status page.
+func CertificateLacksName(host string) *Error {
+	return &Error{Severity: SeverityFatal, Code: ProtocolViolated, Message: "Fencepost's certificate lacks the name that a client uses",
+		Detail: fmt.Sprintf("%q", host), DetailHasNoSecret: true,
+		Hint: "Have clients use a name that the certificate has. Or issue client_tls_cert_file for their name too, " +
+			"or add a certificate for it to client_tls_more_certs, and run RELOAD; on the admin console. " +
+			"A probe that only makes a TLS handshake can also cause this warning. In that case, give the probe a name that the certificate has."}
+}
+
 // TLSRequired is for a client in plain text where client_tls_sslmode asks for TLS. PgBouncer's text.
 func TLSRequired() *Error {
 	return &Error{Severity: SeverityFatal, Code: InvalidAuthorization, Message: "SSL required",

@@ -70,6 +70,8 @@ type Error struct {
 	isRequested       bool // see IsRequested
 	isFromServer      bool // see FromServer
 	quotesServer      bool // Message contains a server's
+	// DetailHasNoSecret lets the findings quote the Detail of a routine error, which they otherwise leave out.
+	DetailHasNoSecret bool
 }
 
 // Error returns severity, message, detail and SQLSTATE in one line, for logs.

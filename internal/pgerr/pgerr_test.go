@@ -32,6 +32,7 @@ func table() []row {
 		{"ProxyHeaderMissing", ProxyHeaderMissing(), f, "08P01", "connections from this address must begin with a PROXY header", false},
 		{"ProxyHeaderUnexpected", ProxyHeaderUnexpected(), f, "08P01", "a PROXY header is not accepted here", false},
 		{"ProxyHeaderInvalid", ProxyHeaderInvalid("x"), f, "08P01", "invalid PROXY header: x", false},
+		{"CertificateLacksName", CertificateLacksName("x"), f, "08P01", "Fencepost's certificate lacks the name that a client uses", false},
 		{"HandshakeFailed", HandshakeFailed("x"), f, "08P01", "TLS handshake failed: x", false},
 		{"TLSRequired", TLSRequired(), f, "28000", "SSL required", false},
 		{"UnencryptedData", UnencryptedData("SSL"), f, "08P01", "received unencrypted data after SSL request", true},

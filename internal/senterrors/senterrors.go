@@ -162,7 +162,7 @@ func newEntry(to Recipient, sent *pgerr.Error, isFailure bool) Entry {
 	e := sent.Native()
 	message := e.Message
 	fullText := strings.TrimSuffix(message+": "+e.Detail, ": ")
-	if !isFailure {
+	if !isFailure && !e.DetailHasNoSecret {
 		// These errors repeat what a client has sent. Their details are left out, since they can have any part of a connection string.
 		message = withoutValues(message, to)
 		fullText = e.Message

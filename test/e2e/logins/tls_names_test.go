@@ -15,7 +15,7 @@ import (
 )
 
 // seen is the common name of the certificate that a client sees who asks for a host.
-func seen(t testing.TB, addr, host string) string {
+func seen(t testing.TB, addr, host string, protocols ...string) string {
 	t.Helper()
 	nc, err := net.DialTimeout("tcp", addr, Patience)
 	Must(t, err)
@@ -24,7 +24,7 @@ func seen(t testing.TB, addr, host string) string {
 	Must(t, err)
 	_, err = nc.Read(make([]byte, 1))
 	Must(t, err)
-	tc := tls.Client(nc, &tls.Config{ServerName: host, InsecureSkipVerify: true}) //nolint:gosec // which one it is, is the question
+	tc := tls.Client(nc, &tls.Config{ServerName: host, NextProtos: protocols, InsecureSkipVerify: true}) //nolint:gosec // which one it is, is the question
 	Must(t, tc.Handshake())
 	return tc.ConnectionState().PeerCertificates[0].Subject.CommonName
 }
@@ -48,28 +48,36 @@ func TestCertificatesByName(t *testing.T) {
 	Check(t, "a new certificate", seen(t, l.Pooler.Addr, "two.internal"), nil, "two.internal")
 }
 
-// libpq checks the name only after the handshake, and then hangs up. So does a probe, which must not count while clients get in.
+// libpq checks the name only after the handshake, and then hangs up. So does a probe, which usually names neither host nor protocol.
 func TestCertificateLacksTheNameThatClientsUse(t *testing.T) {
 	t.Parallel()
 	a := testcert.New(t)
-	pair := a.Issue("one.internal", func(c *x509.Certificate) { c.IPAddresses = nil })
-	for _, host := range []string{"two.internal", "127.0.0.1"} {
-		l := NewLab(t, "18", TLSLines("allow", pair)...)
-		for range 3 {
-			seen(t, l.Pooler.Addr, "one.internal")
-			out, _ := l.Transaction().Command(t, []string{"PGHOST=" + host, "PGHOSTADDR=127.0.0.1", "PGSSLMODE=verify-full", "PGSSLROOTCERT=" + a.CA},
-				"psql", "-XAtc", "SELECT 1")
-			Mentions(t, "psql's error", out, "does not match host name")
-		}
-		const headline = "New connections get an error: TLS handshake failed: Fencepost's certificate lacks the name"
-		Mentions(t, "the finding", LeadsWith(t, l.Pooler.Fencepost, headline), " 3 times", "client_tls_more_certs")
-
-		MustLogin(t, l.Transaction())
-		for range 3 {
-			seen(t, l.Pooler.Addr, "127.0.0.1")
-		}
-		Mentions(t, "the finding after probes", LeadsWith(t, l.Pooler.Fencepost, headline), " 3 times")
+	l := NewLab(t, "18", TLSLines("allow", a.Issue("one.internal", func(c *x509.Certificate) { c.IPAddresses = nil }))...)
+	verify := func(host, ca string) string {
+		out, _ := l.Transaction().Command(t, []string{"PGHOST=" + host, "PGHOSTADDR=127.0.0.1", "PGSSLMODE=verify-full", "PGSSLROOTCERT=" + ca},
+			"psql", "-XAtc", "SELECT 1")
+		return out
 	}
+	for range 3 {
+		seen(t, l.Pooler.Addr, "one.internal")
+		seen(t, l.Pooler.Addr, "127.0.0.1")
+		seen(t, l.Pooler.Addr, "127.0.0.1", "postgresql")
+		Mentions(t, "psql's error", verify("two.internal", a.CA), "does not match host name")
+	}
+	const headline = "New connections get an error: Fencepost's certificate lacks the name that a client uses"
+	Mentions(t, "the finding", LeadsWith(t, l.Pooler.Fencepost, headline), " 6 times", "client_tls_more_certs", "probe")
+	Mentions(t, "the details", fmt.Sprint(l.Rows("SHOW EXPLANATIONS")), `"two.internal"`)
+	Same(t, "refused logins", l.Measured("logins_refused_total"), 0)
+
+	otherCA := testcert.New(t).CA
+	for range 3 {
+		Mentions(t, "psql's error", verify("one.internal", otherCA), "certificate verify failed")
+	}
+	seen(t, l.Pooler.Addr, "two.internal")
+	Await(t, "each cause has its advice", func() bool {
+		text := fmt.Sprint(l.Rows("SHOW EXPLANATIONS"))
+		return strings.Contains(text, "trusts the other's CA") && strings.Contains(text, "client_tls_more_certs")
+	})
 }
 
 // A client whose certificate is on its authority's list of revoked ones is refused, and the log and the metrics say so; so are all once the list has run out.
