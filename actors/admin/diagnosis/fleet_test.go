@@ -45,3 +45,26 @@ func TestOnlyAMembersOwnObstacleExplainsItsAbsence(t *testing.T) {
 		})
 	}
 }
+
+func TestOnlyAnObstacleInJoinExplainsAMemberNeverHeard(t *testing.T) {
+	t.Parallel()
+	caller := cluster.Obstacle{Cause: cluster.OtherName, Peer: "10.0.0.3"}
+	for alive, symptom := range map[int]string{1: "is cut off", 2: "The fleet has 2 of 3 members"} {
+		s := fleetSeenBy(1, alive, nil)
+		s.Fleet.Size = 3
+		s.Fleet.Unknown = 3 - alive
+		for _, c := range []struct {
+			obstacles []cluster.Obstacle
+			want      string
+		}{
+			{[]cluster.Obstacle{caller}, symptom},
+			{[]cluster.Obstacle{{Cause: cluster.OtherKey, Peer: "10.0.0.3"}}, symptom},
+			{[]cluster.Obstacle{caller, {Cause: cluster.NotOurs, Peer: "10.0.0.4:7946"}}, symptom},
+			{[]cluster.Obstacle{caller, {Cause: cluster.NotOurs, Peer: "10.0.0.3:7946"}}, "!" + symptom},
+			{[]cluster.Obstacle{{Cause: cluster.OtherKey, Peer: "10.0.0.3:7946"}}, "!" + symptom},
+		} {
+			s.Fleet.Obstacles = c.obstacles
+			has(t, headlinesOf(s), "cannot join", c.want)
+		}
+	}
+}

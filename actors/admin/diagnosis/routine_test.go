@@ -88,7 +88,9 @@ func TestNewMemberGivesDNSTime(t *testing.T) {
 		"too long":      {func(s *survey.Survey) { s.At = s.At.Add(5 * time.Second) }, cutOff},
 		"no name":       {func(s *survey.Survey) { s.Fleet.JoinsByName = false }, cutOff},
 		"other program": {func(s *survey.Survey) { s.Fleet.Obstacles = []cluster.Obstacle{{Cause: cluster.NotOurs}} }, cutOff},
-		"other key":     {func(s *survey.Survey) { s.Fleet.Obstacles = []cluster.Obstacle{{Cause: cluster.OtherKey}} }, "critical: The fleet's secret_key"},
+		"other key": {func(s *survey.Survey) {
+			s.Fleet.Obstacles = []cluster.Obstacle{{Cause: cluster.OtherKey, Peer: "10.0.0.2:7946"}}
+		}, "critical: The fleet's secret_key"},
 		"lost member": {func(s *survey.Survey) {
 			s.Fleet.Members = append(s.Fleet.Members, cluster.MemberRow{State: cluster.Dead})
 		}, cutOff},

@@ -3,6 +3,7 @@ package diagnosis
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -173,15 +174,28 @@ func peersWith(d *cluster.Description, cause cluster.ObstacleCause) (peers []str
 // tellOfSplit names the members that an obstacle may keep out, and says what follows. A bare IP address does not identify a member,
 // because another fleet can run on its machine. So something must also answer at the member's own port.
 func (c *check) tellOfSplit(f *Finding, cause cluster.ObstacleCause) {
-	keptOut := membersWhere(c.Fleet, func(m *cluster.MemberRow) bool {
+	f.names = membersWhere(c.Fleet, func(m *cluster.MemberRow) bool {
 		isRunning := slices.ContainsFunc(c.Fleet.Obstacles, func(o cluster.Obstacle) bool { return o.Peer == m.Address })
 		return isRunning && c.Fleet.KeptOutBy(m) == cause
 	})
-	f.names = append(keptOut, unknownMember)
+	if keepsOutUnknown(c.Fleet, cause) {
+		f.names = append(f.names, unknownMember)
+	}
 	f.step("Until then, promote nothing and put off switchovers: neither side hears of the other's failovers.")
 	if isCutOff(c.Fleet) {
 		f.Facts = append(c.whereWritesGo(), f.Facts...)
 	} else if len(missingMembers(c.Fleet)) > 0 {
 		f.fact("%s.", countMembers(c.Fleet))
 	}
+}
+
+// keepsOutUnknown reports whether an obstacle concerns an address in join at which no member is known. Only the addresses that this
+// member has tried have a port.
+func keepsOutUnknown(d *cluster.Description, cause cluster.ObstacleCause) bool {
+	return slices.ContainsFunc(d.Obstacles, func(tried cluster.Obstacle) bool {
+		_, err := netip.ParseAddrPort(tried.Peer)
+		isKnown := slices.ContainsFunc(d.Members, func(m cluster.MemberRow) bool { return m.Address == tried.Peer })
+		hasCause := slices.ContainsFunc(d.Obstacles, func(o cluster.Obstacle) bool { return o.Cause == cause && o.IsAt(tried.Peer) })
+		return err == nil && !isKnown && hasCause
+	})
 }
