@@ -125,7 +125,7 @@ func (b *borrower) granted(granted *backend.Backend) {
 	case b.isWaiting: // it has died while the grant was on its way
 		b.root.Send(b.pool.Lane, &lane.Spoiled{Backend: granted, Checkout: &b.checkout})
 	default:
-		b.root.Send(b.pool.Lane, &lane.Checkin{Backend: granted, Condition: pool.Broken})
+		b.root.Send(b.pool.Lane, &lane.Return{Backend: granted, Condition: pool.Broken})
 		b.deliveries <- delivery{err: errNoneIdle}
 	}
 }
@@ -151,6 +151,10 @@ func (b *borrower) giveBack() {
 	condition := pool.Broken
 	if b.next.err == nil && held.Resting() {
 		condition = pool.Clean
+	}
+	if b.idleAt != "" {
+		b.root.Send(b.pool.Lane, &lane.Return{Backend: held, Condition: condition})
+		return
 	}
 	b.root.Send(b.pool.Lane, &lane.Checkin{Backend: held, Condition: condition})
 }

@@ -1,6 +1,7 @@
 package frontend
 
 import (
+	"fencepost/actors/backend/prepared" // Without a direct import, the compiler cannot inline the methods that settle calls.
 	"fencepost/actors/frontend/client"
 	"fencepost/actors/frontend/relay"
 	"fencepost/actors/frontend/reset"
@@ -73,7 +74,7 @@ func (f *Frontend) finishOffline(r request.Offline) {
 // handOverStatements prepares the statements of such requests on the connection of a client in session mode, and goes on with activate.
 // From then on only the server keeps that client's statements.
 func (f *Frontend) handOverStatements() {
-	messages := wire.AppendSync(f.session.Names.AppendParses(nil))
+	messages := requestToPrepare(f.session.Names)
 	for sent := range wire.Messages(messages) {
 		m, _ := request.First(sent.Whole)
 		f.lease.SessionStatements().Note(m, sqltext.Read(m.Text(), nil))
@@ -88,6 +89,9 @@ func (f *Frontend) handOverStatements() {
 		f.activate()
 	})
 }
+
+// requestToPrepare has a Parse for each of a client's statements.
+func requestToPrepare(names *prepared.Names) []byte { return wire.AppendSync(names.AppendParses(nil)) }
 
 // offlineStatements changes a client's prepared statements while it has no server connection. It implements replay.Statements.
 type offlineStatements struct {

@@ -1,6 +1,10 @@
 package lane
 
-import "slices"
+import (
+	"slices"
+
+	"fencepost/actors/lane/pool"
+)
 
 // lend answers a Borrow.
 func (l *Lane) lend(m *Borrow) {
@@ -21,6 +25,20 @@ func (l *Lane) lend(m *Borrow) {
 	l.root.Send(m.From, &e.lease.msg)
 }
 
+func (l *Lane) takeBack(m *Return) {
+	if e := l.entryOf(m.Backend); e != nil {
+		e.endLoan(m.Condition)
+	}
+}
+
+func (e *entry) endLoan(c pool.Condition) {
+	e.lease.to = nil
+	if c == pool.Clean {
+		e.rests()
+	}
+	e.hp.step(pool.Return{Slot: e.slot, Condition: c})
+}
+
 // takeIdle returns a backend that the machine has lent and that is alive, or nil.
 func (l *Lane) takeIdle(host string) *entry {
 	i := slices.IndexFunc(l.hostPools, func(hp *hostPool) bool { return hp.host == host })
@@ -33,7 +51,7 @@ func (l *Lane) takeIdle(host string) *entry {
 	}
 	e := slot.Owner.(*entry)
 	if _, isUsable := e.b.Usable(); !isUsable {
-		e.close(nil)
+		e.endLoan(pool.Broken)
 		return nil
 	}
 	return e

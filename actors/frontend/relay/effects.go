@@ -60,6 +60,9 @@ func (l *Lease) NoteEffects(shown *sqltext.Report, reach *catalog.Reach) {
 		l.DDL.concernsFleet = true
 	}
 	all := l.combine(shown, reach)
+	if all.May(sqltext.Loads) && !l.loadsNothingNew(shown) {
+		all.Does |= sqltext.Sticks | sqltext.Lasts
+	}
 	l.noteForPreparedStatements(&all, reach)
 	if all.May(sqltext.Hidden|sqltext.Keeps|sqltext.Frees|sqltext.Clears) || reach.Does&catalog.Unjudged != 0 {
 		l.Backend.DoubtPreparedReceipt()
@@ -121,9 +124,6 @@ func (l *Lease) combine(shown *sqltext.Report, reach *catalog.Reach) (all sqltex
 	all.Does = asDoings(reach.Does)
 	if shown != nil {
 		all.Does |= shown.Does &^ sqltext.Calls // the catalog has said what the calls do
-		if shown.May(sqltext.Loads) && !l.loadsNothingNew(shown) {
-			all.Does |= sqltext.Sticks | sqltext.Lasts
-		}
 		all.Names = shown.Names
 		all.ResetNames = shown.ResetNames
 		if reach.Does&catalog.Opaque != 0 {

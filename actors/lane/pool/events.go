@@ -6,6 +6,8 @@ type Event interface{ event() }
 type (
 	// Checkout puts a waiter in the queue; answered by Grant or Refuse, unless abandoned.
 	Checkout struct{ Waiter *Waiter }
+	// Return is the Checkin of a backend from Machine.Lend.
+	Return Checkin
 	// Warm sets how many backends are to be open even without waiters, besides Config.MinSize.
 	Warm struct{ N int }
 	// Rejoin puts a waiter that was withdrawn elsewhere, or whose backend was not granted after all, in the queue at its
@@ -73,6 +75,7 @@ type (
 )
 
 func (Checkout) event()   {}
+func (Return) event()     {}
 func (Warm) event()       {}
 func (Rejoin) event()     {}
 func (Kick) event()       {}

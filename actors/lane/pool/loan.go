@@ -14,7 +14,7 @@ type loan struct {
 }
 
 // Lend leases the backend that is idle longest, which clients are least likely to want. It returns nil if none is idle, or if one is lent
-// already. A Checkin ends the loan.
+// already. Return ends the loan.
 func (m *Machine) Lend(now mono.Time) *Slot {
 	if len(m.idle) == 0 || m.loan.slot != nil {
 		return nil
@@ -34,8 +34,11 @@ func (m *Machine) lent() int {
 	return 1
 }
 
-func (m *Machine) endLoan(now mono.Time, c Condition) {
-	s, idleSince := m.loan.slot, m.loan.idleSince
+func (m *Machine) endLoan(now mono.Time, s *Slot, c Condition) {
+	if s != m.loan.slot { // It was lost meanwhile.
+		return
+	}
+	idleSince := m.loan.idleSince
 	m.loan = loan{}
 	m.checkin(now, s, c)
 	if s.state == Idle {

@@ -18,15 +18,15 @@ func TestOneWaiterCountsOnALentBackend(t *testing.T) {
 	lent := m.Lend(now)
 	expectEffects(t, m.Checkout(now, &Waiter{}))
 	expectEffects(t, m.Checkout(now, &Waiter{}), WantPermits)
-	if e := m.Checkin(now, lent, Clean); e[0].Kind != Grant || e[0].Slot != lent {
+	if e := m.Step(now, Return{lent, Clean}); e[0].Kind != Grant || e[0].Slot != lent {
 		t.Errorf("got %+v", e)
 	}
 }
 
 func TestWaiterGetsAnotherBackendIfTheLentOneIsOfNoUse(t *testing.T) {
 	for name, end := range map[string]func(*Slot) Event{
-		"broken": func(s *Slot) Event { return Checkin{s, Broken} },
-		"dirty":  func(s *Slot) Event { return Checkin{s, Dirty} },
+		"broken": func(s *Slot) Event { return Return{s, Broken} },
+		"dirty":  func(s *Slot) Event { return Return{s, Dirty} },
 		"lost":   func(s *Slot) Event { return Lost{s} },
 	} {
 		m, _, now := opened(t, Config{Concurrency: 8}, 1)
@@ -47,7 +47,7 @@ func TestLoanKeepsNoBackendAlive(t *testing.T) {
 	if lent == inUse || m.Lend(later) != nil {
 		t.Error("the backend that clients use is lent")
 	}
-	m.Checkin(later, lent, Clean)
+	m.Step(later, Return{lent, Clean})
 	if err := m.Check(later); err != nil {
 		t.Error(err)
 	}

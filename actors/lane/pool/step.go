@@ -39,6 +39,8 @@ func (m *Machine) Step(now mono.Time, ev Event) []Effect {
 		}
 	case Checkin:
 		m.checkin(now, e.Slot, e.Condition)
+	case Return:
+		m.endLoan(now, e.Slot, e.Condition)
 	case Opened:
 		m.opened(now, e.Slot)
 	case DialFailed:
@@ -160,8 +162,6 @@ func (m *Machine) checkin(now mono.Time, s *Slot, c Condition) {
 		return
 	}
 	switch {
-	case s == m.loan.slot:
-		m.endLoan(now, c)
 	case c == Broken:
 		m.close(now, s, WhyBroken)
 	case c == Dirty:
