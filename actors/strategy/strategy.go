@@ -1,5 +1,8 @@
 // Package strategy says what becomes of an actor that failed. Every parent names the strategy for its children in its
 // props; what an actor is called plays no part, since names contain what clients and settings choose.
+//
+// The actor is stopped (Stop), goes on with its next message (Resume), or is restarted (Restart). One that keeps failing is restarted
+// after a pause.
 package strategy
 
 import (

@@ -1,4 +1,7 @@
 // Command fencepost is a PostgreSQL pooler and proxy.
+//
+// This package has the commands, their flags and the wiring. Programs for developers do not belong under cmd, because go install
+// ./cmd/... is for users.
 package main
 
 import (

@@ -1,6 +1,9 @@
 // Package auth is the server side of a client's login: it asks the client for
 // a proof and checks it against the user's secret from the settings.
 //
+// The package also has what logs in to servers ([Credentials]), and remembers
+// which passwords they have refused (refusals.go).
+//
 // One [Exchange] is one login. It is a pure machine over message bodies: it
 // reads no socket and knows no deadline. Its states:
 //

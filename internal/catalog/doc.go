@@ -1,4 +1,5 @@
 // Package catalog knows what the code in a database can do to a session, and which statements can run that code without showing it.
+// It is pure.
 //
 // Read sends simple queries on any connection to a server, and builds a Catalog. Catalog.Reach then answers for a client's text.
 //

@@ -1,5 +1,5 @@
 // Package ownsql has the statements that make Fencepost's own queries independent of the defaults of a server, a database or a role
-// (docs/dev/decisions/0070-own-queries-ignore-defaults.md).
+// (docs/dev/decisions/0070-own-queries-ignore-defaults.md). It is pure.
 //
 // They are SQL and not startup parameters, because another pooler in between may refuse those. They travel in the same message or
 // batch as the query, so they cost no round trip. Except for SessionSettings, their effect ends with the query's transaction, so a

@@ -1,4 +1,4 @@
-// Package role says what is known about the role of a PostgreSQL server, and how strongly.
+// Package role says what is known about the role of a PostgreSQL server, and how strongly. It is pure.
 //
 // An Observation is one look at a host: a probe, a fence, a login. A Record is what all of them, and the losses and
 // refusals between them, add up to. It has a Strength:

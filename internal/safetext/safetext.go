@@ -1,5 +1,6 @@
 // Package safetext makes a text that a client or a server has chosen safe to show. Such a text must not control a terminal, begin a line
 // of its own in the log, or reverse the words around it. The log, the console and the pages apply it to all that they write.
+// The package is pure.
 package safetext
 
 import (

@@ -3,6 +3,8 @@
 //
 // The package has no time limit of its own. A query waits until its context ends. Then pgconn gives the connection up in the background:
 // it cancels the query, so that processes do not pile up on a server, and closes the socket.
+//
+// The package also has the login to a server (Login), which monitors and pools use too.
 package side
 
 import (

@@ -1,5 +1,6 @@
 // Package sqltext reads SQL, and nothing else in Fencepost does. It has no parser: a Lexer cuts a text into tokens as PostgreSQL's does,
-// and Read draws the Facts of a Query or Parse from them before it is sent.
+// and Read draws the Facts of a Query or Parse from them before it is sent. Lexer.Shape identifies a statement apart from its constants.
+// The package is pure.
 //
 // Neither client_encoding nor standard_conforming_strings is known here, since a text that is on its way may change them. Where one
 // of them, or the server's version, has a say in where a token ends, the lexer is Unsure, and the Facts are the worst that can be.

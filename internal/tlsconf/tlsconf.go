@@ -1,5 +1,7 @@
 // Package tlsconf turns what the settings say about TLS into configurations of crypto/tls: for clients, whose server we are, and for
 // servers, whose client we are. It reads certificates, keys and authorities from their files and says what is wrong with them.
+//
+// A Keeper follows certificates that change while the process runs.
 package tlsconf
 
 import (

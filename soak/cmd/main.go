@@ -1,4 +1,5 @@
-// Command cmd puts Fencepost under load for minutes or hours and checks what comes back.
+// Command cmd puts Fencepost under load for minutes or hours and checks what comes back. It starts the soak runs in the other
+// folders of soak, which know the program only from outside.
 package main
 
 import (

@@ -1,5 +1,7 @@
 // Package demo runs Fencepost's main job on one machine: a real primary and two streaming standbys, a fleet of three
 // Fenceposts in front of them, clients that write and read through all of them, and after a while the end of the primary.
+//
+// It is the command fencepost demo. The members are processes of the same program, which package product starts.
 package demo
 
 import (

@@ -1,4 +1,4 @@
-// Package prose writes figures and failovers for people: for the console, the status page and the terminal alike.
+// Package prose writes figures and failovers for people: for the console, the status page and the terminal alike. It is pure.
 package prose
 
 import (

@@ -1,4 +1,4 @@
-// Package cancelkey makes the cancel keys of sessions, and has the actor that finds a session by its key.
+// Package cancelkey makes the cancel keys of sessions, and has the actor that finds a session by its key or its process ID.
 package cancelkey
 
 import (

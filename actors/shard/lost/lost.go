@@ -1,4 +1,4 @@
-// Package lost lists the failovers of a shard that may have lost commits, and whether an operator has acknowledged each.
+// Package lost lists the failovers of a shard that may have lost commits, and whether an operator has acknowledged each. It is pure.
 // The members of a fleet merge their lists in any order and come to the same result. No election depends on them.
 // See docs/dev/decisions/0077-findings-and-lost-commits.md.
 package lost

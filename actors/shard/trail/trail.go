@@ -1,5 +1,5 @@
 // Package trail remembers where the primary's WAL ended at each of its answers, and measures against that: how far a standby lags,
-// whether it is left behind on another timeline or has forked, and what a new primary lacks of the old one's WAL.
+// whether it is left behind on another timeline or has forked, and what a new primary lacks of the old one's WAL. It is pure.
 //
 // A standby cannot say that of itself: one that receives nothing has replayed all that it has. All times are of this process's
 // clock, and every figure is a lower bound. The election uses only lacks.go and acknowledged.go. Decision 0038 has the reasons.

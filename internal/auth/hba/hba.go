@@ -1,5 +1,5 @@
 // Package hba reads host-based authentication in PostgreSQL's own syntax: rules (pg_hba.conf) say how whom may log in from
-// where, maps (pg_ident.conf) which names of certificates or of the operating system are which users.
+// where, maps (pg_ident.conf) which names of certificates or of the operating system are which users. It is pure.
 //
 // Whatever makes no sense before a pooler is refused with the line that has it, and never skipped: a rule that was left out
 // would let in whom the next one lets in. For the same reason a line with a method that only a server has rejects its clients.
