@@ -21,6 +21,11 @@ nav:
       - 3. A fleet of three with TLS: first-fleet.md
       - 4. Going to production: production.md
       - 5. How it works, and what to do on call: how-it-works.md
+  - Four questions:
+      - What can go wrong?: limits.md
+      - I was paged: runbook.md
+      - What must my application do?: applications.md
+      - Is it safe to install?: security.md
   - Guides:
       - Compared with other poolers: comparison.md
       - Coming from another pooler: migrate.md
@@ -47,7 +52,6 @@ nav:
       - Upgrading Fencepost: upgrading.md
       - Upgrading PostgreSQL: upgrade-postgresql.md
   - Reference:
-      - Limits: limits.md
       - Settings: settings.md
       - Every setting: all-settings.md
       - Command line: command-line.md

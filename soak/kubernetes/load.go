@@ -18,7 +18,7 @@ import (
 	"fencepost/soak/writer"
 )
 
-// This file runs an application on each pool, with the one setting that docs/fleet.md asks for. The load is light, because the node
+// This file runs an application on each pool, with the one setting that docs/applications.md asks for. The load is light, because the node
 // itself needs much of two cores.
 
 const (

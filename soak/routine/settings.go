@@ -78,7 +78,7 @@ func duration(settings product.Settings, key string) time.Duration {
 	return try.Get(time.ParseDuration(cmp.Or(text, "0s")))
 }
 
-// lifetime is for the pools whose one line limits the age of a connection. docs/fleet.md gives 120 s for a linger of 150 s.
+// lifetime is for the pools whose one line limits the age of a connection. docs/applications.md gives 120 s for a linger of 150 s.
 func (l *lab) lifetime() time.Duration {
 	return max(l.linger*4/5, time.Second).Truncate(time.Second)
 }

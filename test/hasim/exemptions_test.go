@@ -48,7 +48,7 @@ type incident struct {
 // exemptions are all that the oracle excuses. They are called with world.mu held.
 var exemptions = []struct {
 	from   promise
-	limit  string // the first words of the row that tells users of it, in the limits of docs/failover.md
+	limit  string // the first words of the row that tells users of it, in docs/limits.md or the limits of docs/failover.md
 	covers func(incident) bool
 }{
 	{seesPromotions, "A standby is promoted while Fencepost cannot reach it", func(i incident) bool {
@@ -182,9 +182,14 @@ func TestExemptionsAreDocumented(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, limits, _ := strings.Cut(string(page), "\n## Limits\n")
+	serious, err := os.ReadFile("../../docs/limits.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	limits += string(serious)
 	for _, e := range exemptions {
 		if !strings.Contains(limits, "\n| "+e.limit) {
-			t.Errorf("the limits of docs/failover.md have no row that begins with %q", e.limit)
+			t.Errorf("docs/limits.md and the limits of docs/failover.md have no row that begins with %q", e.limit)
 		}
 	}
 }

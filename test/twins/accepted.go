@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// listed names a documented difference by words from the list in docs/drivers.md.
+// listed names a documented difference by words from the list in docs/drivers.md,
+// or from "Prepared statements and settings" in docs/limits.md.
 type listed string
 
 // The differences that a Tally counts.

@@ -123,10 +123,14 @@ func TestAcceptedDifferencesAreListed(t *testing.T) {
 	try.Must(t, err)
 	_, list, _ := strings.Cut(string(page), "## What differs from a direct connection")
 	list, _, _ = strings.Cut(list, "\n## ")
-	list = strings.Join(strings.Fields(list), " ")
+	limits, err := os.ReadFile("../../docs/limits.md")
+	try.Must(t, err)
+	_, wrongResults, _ := strings.Cut(string(limits), "\n### Prepared statements and settings\n")
+	wrongResults, _, _ = strings.Cut(wrongResults, "\n#")
+	list = strings.Join(strings.Fields(list+wrongResults), " ")
 	for _, a := range accepted {
 		if !strings.Contains(list, string(a.listed)) {
-			t.Errorf("docs/drivers.md does not list %q, which the twins accept: %s", a.listed, a.how)
+			t.Errorf("docs/drivers.md and docs/limits.md do not list %q, which the twins accept: %s", a.listed, a.how)
 		}
 	}
 }

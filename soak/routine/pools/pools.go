@@ -1,7 +1,7 @@
 // Package pools runs one small application on each of six real connection pools. The application checks a connection out, runs
 // one request and returns the connection. It never retries.
 //
-// Each pool has its defaults, or also the one line of configuration that lets it leave a lingering member (docs/fleet.md).
+// Each pool has its defaults, or also the one line of configuration that lets it leave a lingering member (docs/applications.md).
 package pools
 
 import (

@@ -88,6 +88,19 @@ func makeTargets(t *testing.T) (targets []string) {
 	return targets
 }
 
+// Each alert links to its own entry in the runbook.
+func TestRunbookPage(t *testing.T) {
+	t.Parallel()
+	runbook := File(t, "../../docs/runbook.md")
+	rules := strings.Split(File(t, "../../packaging/monitoring/alerts.yml"), "- alert: ")[1:]
+	Same(t, "entries in docs/runbook.md", strings.Count(runbook, "\n### Fencepost"), len(rules))
+	for _, rule := range rules {
+		name, _, _ := strings.Cut(rule, "\n")
+		Mentions(t, "the rule of "+name, rule, "runbook: docs/runbook.md#"+strings.ToLower(name)+"\n")
+		Mentions(t, "docs/runbook.md", runbook, "\n### "+name+"\n")
+	}
+}
+
 // docs/dev/testing.md names the tests of what docs/failover.md says.
 func TestFailoverPage(t *testing.T) {
 	t.Parallel()
