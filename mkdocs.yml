@@ -67,6 +67,8 @@ nav:
       - Cancelling queries: cancel.md
       - Benchmarks: benchmarks.md
   - For contributors:
+      - Map of the code: dev/code-map.md
+      - Walks through the code: dev/walks.md
       - Tests: dev/testing.md
       - Driver tests: dev/driver-tests.md
       - Soak runs: dev/soak.md
