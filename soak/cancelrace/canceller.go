@@ -99,8 +99,7 @@ func (k *canceller) play(p plan) (err error) {
 	k.forget()
 	before := len(k.open)
 	until := time.Now().Add(patience)
-	sql := fmt.Sprintf("DO $$BEGIN RAISE NOTICE '%s at %%', extract(epoch FROM clock_timestamp()); PERFORM pg_sleep(%f); END$$", tag, p.runs.Seconds())
-	try.To(k.conn.Send(until, &pgproto3.Query{String: sql}))
+	try.To(k.conn.Send(until, &pgproto3.Query{String: k.statement(tag, p.runs)}))
 	if p.kind == blind {
 		try.To(k.cancel(p))
 	}
@@ -126,11 +125,28 @@ func (k *canceller) play(p plan) (err error) {
 		case *pgproto3.ReadyForQuery:
 			k.judge(p, o, before)
 			return nil
-		case *pgproto3.CommandComplete:
+		case *pgproto3.RowDescription, *pgproto3.DataRow, *pgproto3.CommandComplete:
 		default:
 			return fmt.Errorf("unexpected %T", m)
 		}
 	}
+}
+
+// createNap defines the function that reports its start and then sleeps.
+const createNap = `CREATE FUNCTION nap(tag text, seconds float8) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+	RAISE NOTICE '% at %', tag, extract(epoch FROM clock_timestamp());
+	PERFORM pg_sleep(seconds);
+END$$`
+
+// statement alternates between two forms. After a plain call, the server connection goes to the next client at once, so only the lease
+// protects that client. After a DO, Fencepost first checks the session, and a late cancel meets that check instead.
+func (k *canceller) statement(tag string, runs time.Duration) string {
+	call := fmt.Sprintf("nap('%s', %f)", tag, runs.Seconds())
+	if k.round%2 == 0 {
+		return "SELECT " + call
+	}
+	return "DO $$BEGIN PERFORM " + call + "; END$$"
 }
 
 // startOf reads the notice that a statement sends when it starts.

@@ -7,5 +7,5 @@
 // that reported its start and had 20 s left when its cancel was sent must have been cancelled.
 //
 // What counts is cancels that reached the server; the relay counts them. Against a pooler without cancel leases (the
-// control) the same clients see foreign hits by the hundred; if they did not, their silence would prove nothing.
+// control) the same clients see foreign hits; if they did not, their silence would prove nothing.
 package cancelrace

@@ -61,11 +61,12 @@ func TestNoCancelHitsAnotherOnTwoLoops(t *testing.T) {
 	}
 }
 
-// The control: without leases the same clients see foreign hits.
+// The control: without leases the same clients see foreign hits. Over a long link, a round trip of Fencepost's own can hide them.
 func TestTheControlIsCaught(t *testing.T) {
 	t.Parallel()
 	o := short(t)
 	o.Control, o.Binary = true, ""
+	o.Delays = []time.Duration{0, 5 * time.Millisecond}
 	r, err := Run(t.Context(), o)
 	try.Must(t, err)
 	if p := r.Problems(); len(p) > 0 || r.Foreign == 0 {

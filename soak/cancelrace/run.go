@@ -45,6 +45,9 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("start PostgreSQL: %w", err)
 	}
+	if err := c.Primary().ExecIn(ctx, database, createNap); err != nil {
+		return nil, errors.Join(err, c.Stop())
+	}
 	r.server = c.Primary().Addr()
 	report, err := r.cells(ctx)
 	report.Table(o.Out)
