@@ -14,8 +14,9 @@ import (
 // Most reads find no change, and a login would cost the server several times as much as the check itself.
 
 const (
-	// idleTries and idlePause let a short statement end. The one that has found the check due usually still has the pool's connection.
-	idleTries = 4
+	// idleTries and idlePause let a short statement end. The one that has found the check due usually still has the pool's connection,
+	// and on a server that is short of CPU it needs tens of milliseconds.
+	idleTries = 20
 	idlePause = 5 * time.Millisecond
 	// checkLimit bounds the wait of a client that needs the connection. The pool then replaces it.
 	checkLimit = time.Second

@@ -26,9 +26,14 @@ func startCheckedGroup(t *testing.T, lines ...string) checkedGroup {
 // awaitChecks has the client write until the server has got that many checks in a row without a login.
 func (g checkedGroup) awaitChecks(count int) {
 	g.T.Helper()
+	g.awaitChecksBetween(count, "INSERT INTO t VALUES (1)")
+}
+
+func (g checkedGroup) awaitChecksBetween(count int, write string) {
+	g.T.Helper()
 	before := len(g.Node.Log())
 	Await(g.T, "checks without a login", func() bool {
-		g.client.Does(g.T, "INSERT INTO t VALUES (1)")
+		g.client.Does(g.T, write)
 		logged := g.Node.Log()[before:]
 		sinceLogin := logged[max(strings.LastIndex(logged, "connection authorized: user="+AnyUser), 0):]
 		return strings.Count(sinceLogin, LookMark) >= count
@@ -43,6 +48,13 @@ func TestRoutineCheckLeavesThePoolAndItsClientAsTheyAre(t *testing.T) {
 	g.awaitChecks(5)
 	c.Asks(t, "SELECT concat_ws(' ', current_user, current_setting('lock_timeout'), current_setting('search_path'))", "tenant 1h public")
 	Same(t, "server connections", len(g.Rows("SHOW SERVERS")), 1)
+}
+
+// On a server that is short of CPU, every statement takes this long.
+func TestRoutineCheckOutwaitsASlowStatement(t *testing.T) {
+	t.Parallel()
+	g := startCheckedGroup(t)
+	g.awaitChecksBetween(5, "INSERT INTO t SELECT 1 FROM pg_sleep(0.03)")
 }
 
 func TestRoutineCheckNeedsNoPrivilegeOfTheClientsRole(t *testing.T) {
