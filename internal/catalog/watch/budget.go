@@ -35,7 +35,8 @@ const (
 	loginCost = 15 * time.Millisecond
 	// leastRenewalCharge is for the routine read of a catalog that has expired. Those are common only if there are more databases than
 	// calmRate can keep current. Most of them then expire again before they have saved the server what they cost.
-	leastRenewalCharge = 20 * time.Millisecond
+	// A higher charge would use up the budget with twenty databases that each have a burst of statements once a minute.
+	leastRenewalCharge = 40 * time.Millisecond
 	// warnAgainAfter is how long a server must have had enough budget before a shortage is logged again.
 	warnAgainAfter = time.Hour
 )

@@ -44,7 +44,8 @@ func TestDatabasesShareTheBudgetOfTheirServer(t *testing.T) {
 			inspected++
 		}
 	}
-	if share := spent.Seconds() / seconds; share < 0.015 || share > 0.02 || inspected > all/30 {
+	// The renewals are charged twice their cost, so they get half of the calm rate.
+	if share := spent.Seconds() / seconds; share < 0.0075 || share > 0.0125 || inspected > all/30 {
 		t.Errorf("%.4f of a core; %d of the busy database's %d transactions were inspected", share, inspected, all)
 	}
 	if n := strings.Count(log.String(), "catalog budget is used up"); n != 1 {
@@ -92,8 +93,25 @@ func TestTooManyQuietDatabasesGetFewChecks(t *testing.T) {
 			spent += cost
 		}
 	}
-	if share := spent.Seconds() / seconds; share > 0.005 {
+	if share := spent.Seconds() / seconds; share > 0.0025 {
 		t.Errorf("%.4f of a core", share)
+	}
+}
+
+// Each burst finds its catalog expired. The pool asks for one more read after it.
+func TestTwentyDatabasesWithABurstEachMinuteStayWithinTheBudget(t *testing.T) {
+	const cost = 3 * time.Millisecond
+	r, c := NewRegistry(10*time.Second, zerolog.Nop()), with(t, "")
+	var watches []*Watch
+	for i := range 20 {
+		watches = append(watches, r.Watch("main", fmt.Sprint(i)))
+		done(take(t, watches[i], float64(3*i-60)), c, cost, nil)
+	}
+	for burst := range 2000 {
+		w, began := watches[burst%len(watches)], float64(3*burst)
+		w.Take(at(began), host) // The first transaction after a pause causes no read.
+		done(take(t, w, began+0.1), c, cost, nil)
+		done(take(t, w, began+9), c, cost, nil)
 	}
 }
 
