@@ -12,8 +12,9 @@ import (
 const (
 	// maxRefusalGap is ample time for a pool to check its next connection.
 	maxRefusalGap = 250 * time.Millisecond
-	// retryTime covers that check even if the application stalls, or its pool sleeps first.
-	retryTime = 3 * time.Second
+	// retryTime covers that check even if the application stalls, or its pool sleeps first. psycopg_pool sleeps for up to 3.3 s
+	// if two other members refuse its checks meanwhile.
+	retryTime = 4 * time.Second
 	// lastCall is the end of the linger, in which no ping passes. It would vouch for a connection that ends before the request comes.
 	lastCall = time.Second
 	// maxSelectDelay outlasts the lifetime of two minutes that the manual gives to pools.

@@ -34,6 +34,17 @@ func TestManyClientsLeaveBySelectOneInTime(t *testing.T) {
 	}
 }
 
+// If three members stop at once, each can refuse one check of the same checkout. psycopg_pool sleeps for up to 1.1 s after the second,
+// and twice as long after the third. Its fourth check may be at the first member again, and a refusal would cost four more seconds.
+func TestPingPassesAfterThePoolHasSleptForTwoOtherMembers(t *testing.T) {
+	const slept = 3300 * time.Millisecond
+	refusals := NewPingRefusals(0, 150*time.Second, 10)
+	refusals.noteRefusal(clientPool{}, 0)
+	if !refusals.letsPass(sqltext.EmptyPing, clientPool{}, mono.Time(slept)) {
+		t.Error("the fourth check is refused")
+	}
+}
+
 func TestPingsAreNotRefusedTwiceInARow(t *testing.T) {
 	web, jobs := clientPool{Application: Application{Name: "web"}}, clientPool{Application: Application{Name: "jobs"}}
 	refusals := NewPingRefusals(0, 150*time.Second, 500)
