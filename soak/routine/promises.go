@@ -17,7 +17,6 @@ const (
 	sparesAll             promise = iota
 	sparesAllButListeners         // They must reconnect, and that must succeed.
 	sparesConfigured
-	sparesAsLastRelease // Version 0.5.0 cannot close its port, and takes every SELECT 1 for a ping.
 	sparesNobody
 )
 
@@ -25,8 +24,6 @@ func (p promise) covers(c *client) bool {
 	switch p {
 	case sparesConfigured:
 		return c.configured
-	case sparesAsLastRelease:
-		return c.configured && c.name != pools.Unpooled.Name && c.name != pools.HealthRoute.Name
 	case sparesNobody:
 		return c.isBystander
 	default:

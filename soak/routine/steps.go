@@ -92,7 +92,7 @@ func (l *lab) upgrade(ctx context.Context) {
 	l.restart(ctx)
 	l.finishStage(ctx)
 
-	l.beginStage("old stops", sparesAsLastRelease)
+	l.beginStage("old stops", sparesConfigured)
 	l.restartMember(ctx, m, l.present)
 }
 

@@ -10,7 +10,7 @@ import (
 const (
 	// maxLoginsPerPool is for one stage. It is enough for a member to start from nothing.
 	maxLoginsPerPool = 4
-	// catalogPeriod is how often a member may log in to check a catalog. Version 0.5.0 does so twice in the default catalog_interval.
+	// catalogPeriod is how often a member may log in to check a catalog. It is half of the default catalog_interval.
 	catalogPeriod = 5 * time.Second
 )
 

@@ -77,9 +77,8 @@ func checkScenes(t *testing.T, p promise, scenes []scene) {
 
 func TestVerdictCatchesEachFault(t *testing.T) {
 	const maxLogins = 4 * 3 * 21
-	always := []promise{sparesAll, sparesAllButListeners, sparesConfigured, sparesAsLastRelease, sparesNobody}
-	ifConfigured := []promise{sparesAll, sparesAllButListeners, sparesConfigured, sparesAsLastRelease}
-	ifPresentRelease := []promise{sparesAll, sparesAllButListeners, sparesConfigured}
+	always := []promise{sparesAll, sparesAllButListeners, sparesConfigured, sparesNobody}
+	ifConfigured := []promise{sparesAll, sparesAllButListeners, sparesConfigured}
 	ifAll := []promise{sparesAll, sparesAllButListeners}
 	for _, c := range []struct {
 		name   string
@@ -90,8 +89,8 @@ func TestVerdictCatchesEachFault(t *testing.T) {
 		{"none", func(sample) {}, nil, ""},
 		{"failed request", func(s sample) { s.addRequest(s.configured, errBroken) }, ifConfigured, "pool by list had 1 failed"},
 		{"failed request with defaults", func(s sample) { s.addRequest(s.defaults, errBroken) }, ifAll, "(defaults) by list had 1 failed"},
-		{"failed health route", func(s sample) { s.addRequest(s.clientOf(pools.HealthRoute), errBroken) }, ifPresentRelease, "health route"},
-		{"failed login by name", func(s sample) { s.addRequest(s.clientOf(pools.Unpooled), errBroken) }, ifPresentRelease, "login per request"},
+		{"failed health route", func(s sample) { s.addRequest(s.clientOf(pools.HealthRoute), errBroken) }, ifConfigured, "health route"},
+		{"failed login by name", func(s sample) { s.addRequest(s.clientOf(pools.Unpooled), errBroken) }, ifConfigured, "login per request"},
 		{"lost lock", func(s sample) { s.addLostLock(s.configured, time.Now(), errBroken) }, ifConfigured, "lost its lock"},
 		{"disconnected worker", func(s sample) { s.addDisconnect(s.configured, errBroken) }, ifAll, "broken"},
 		{"disconnected listener", func(s sample) { s.addDisconnect(s.addClient(listenerName, route{}, true), errBroken) }, []promise{sparesAll}, "broken"},

@@ -22,8 +22,11 @@ func ReleasedProgram(t *testing.T, release string) (path, source string) {
 // shares no record with its successor.
 const Release040 = "780a1d1c"
 
+// Release050 is the commit of version 0.5.0. It is the newest release whose members hold no advisory lock on the servers.
+const Release050 = "780c69c7"
+
 // Releases are the commits whose promises docs/upgrading.md keeps, oldest first. Each offers all that the one before did.
-var Releases = []string{"bf8ab11", "80d5331", "57bb7daa", Release040, fetch.LastRelease}
+var Releases = []string{"bf8ab11", "80d5331", "57bb7daa", Release040, Release050, fetch.LastRelease}
 
 // WithRecentReleases runs a parallel subtest with the program of version 0.4.0, and one with that of the last release.
 func WithRecentReleases(t *testing.T, test func(t *testing.T, program string)) {

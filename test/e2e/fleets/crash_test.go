@@ -18,7 +18,6 @@ import (
 	"fencepost/actors/shard/store"
 	"fencepost/soak/fleet"
 	"fencepost/soak/fleet/network"
-	"fencepost/soak/rig/fetch"
 	"fencepost/soak/rig/pgcluster"
 	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/product"
@@ -240,7 +239,7 @@ func TestLostMachineIsWrittenOffUntilItsMarkReturns(t *testing.T) {
 // None of these has a mark on every server, so the absence of its mark says nothing.
 func TestUnmarkedMemberStaysMissing(t *testing.T) {
 	t.Parallel()
-	released, _ := ReleasedProgram(t, fetch.LastRelease)
+	released, _ := ReleasedProgram(t, Release050)
 	p := &planned{t: t, Lab: StartFleet(t, fleet.Config{Members: 6, Programs: []string{released}, Change: func(i int, s product.Settings) {
 		main := s["shards"]["main"].(product.Section)
 		switch i {

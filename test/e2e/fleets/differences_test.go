@@ -48,9 +48,18 @@ func TestDifferencesAmongManyDatabases(t *testing.T) {
 }
 
 // The one difference shows that each side has read the other's settings. Version 0.5 sends the last databases first.
-func TestDifferencesBesideTheLastRelease(t *testing.T) {
+func TestDifferencesBesideAReleasedMember(t *testing.T) {
 	t.Parallel()
-	released, _ := ReleasedProgram(t, fetch.LastRelease)
+	for _, release := range []string{Release050, fetch.LastRelease} {
+		t.Run(release, func(t *testing.T) {
+			t.Parallel()
+			checkDifferencesBeside(t, release)
+		})
+	}
+}
+
+func checkDifferencesBeside(t *testing.T, release string) {
+	released, _ := ReleasedProgram(t, release)
 	l := StartFleet(t, fleet.Config{Members: 2, Programs: []string{released}, Change: func(i int, s product.Settings) {
 		withOverrides(t, s)
 		Must(t, s.Add(fmt.Sprintf("[databases.tenant699]\ndbname = 'copy%d'", i)))
