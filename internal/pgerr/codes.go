@@ -29,6 +29,7 @@ const (
 	TooManyConnections         = "53300"
 	ProgramLimitExceeded       = "54000"
 	ObjectNotInPrerequisite    = "55000" // object_not_in_prerequisite_state
+	CantChangeRuntimeParam     = "55P02"
 	LockNotAvailable           = "55P03"
 	QueryCanceled              = "57014"
 	AdminShutdown              = "57P01"

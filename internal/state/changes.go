@@ -57,6 +57,8 @@ type Changes struct {
 	functions  []string // called, whose sources may have others
 	guesses    []string // what may be names of custom settings
 	mayLock    bool     // code has run that takes an advisory lock
+	// wasRefusedAReset says that a Question with TriesResets has failed. The list of all settings then takes the place of its resets.
+	wasRefusedAReset bool
 
 	discards  discards
 	resets    codeResets
@@ -128,6 +130,9 @@ func (c *Changes) Guess(names []string) {
 // SuspectLocks notes code that takes an advisory lock for the session.
 func (c *Changes) SuspectLocks() { c.mayLock = true }
 
+// NoteRefusedReset notes that the last Question, which had TriesResets, has failed.
+func (c *Changes) NoteRefusedReset() { c.wasRefusedAReset = true }
+
 // May reports whether a statement was sent that may do any of d. c may be nil.
 func (c *Changes) May(d sqltext.Does) bool { return c != nil && c.does&d != 0 }
 
@@ -187,7 +192,7 @@ func (c *Changes) Question(kept Kept, in Circumstances) (q Question) {
 	mayHaveSettings := had || len(c.names) > 0 || len(c.suspects) > 0
 	mayHaveLostAny := mayHaveSettings && c.hasUnclearReset(in.Undone)
 	q.settings = c.May(sqltext.Hidden) || mayHaveLostAny || mayBeRefused
-	q.settings = q.settings || c.mayHaveReset(kept.Startup)
+	q.settings = q.settings || c.mayHaveReset(kept.Startup) || c.wasRefusedAReset
 	q.Things = c.does&(sqltext.Keeps|sqltext.Hidden) != 0 || kept.Pins&^Fixed != 0 && c.does&(sqltext.Frees|sqltext.Resets|sqltext.ResetsAll) != 0
 	expectsLocks := c.mayLock || q.Things && kept.Pins&Locks != 0
 	q.Locks = expectsLocks || c.May(sqltext.Hidden) && !in.ManyLocks
@@ -196,8 +201,11 @@ func (c *Changes) Question(kept Kept, in Circumstances) (q Question) {
 
 	var parts []string
 	names := slices.Concat(c.names, c.suspects)
+	slices.Sort(names)
+	names = slices.Compact(names)
+	lacksList := in.HiddenSettings && !mayBeRefused
 	switch {
-	case q.settings && in.HiddenSettings && !mayBeRefused:
+	case q.settings && lacksList:
 		parts = append(parts, noSettingsQuery)
 		names = allNames(kept.Settings, names)
 	case q.settings:
@@ -213,7 +221,12 @@ func (c *Changes) Question(kept Kept, in Circumstances) (q Question) {
 		}
 	}
 	for _, name := range names {
-		parts = append(parts, valueQuery(name))
+		if declared(name) || c.wasRefusedAReset && lacksList {
+			parts = append(parts, valueQuery(name))
+			continue
+		}
+		q.TriesResets = !q.settings || lacksList
+		parts = append(parts, customQuery(name, q.settings))
 	}
 	// A guess may name a setting that only a superuser can read, so the simplest form of the query has none.
 	if q.settings && len(c.guesses) > 0 && in.Privileges != NoCatalogs {
@@ -344,7 +357,7 @@ func (a *Answer) Row(kind, name, value []byte) {
 		if string(kind) == "v" {
 			a.privileged = append(a.privileged, setting)
 		}
-		a.settings = append(a.settings, Setting{setting, string(plain)})
+		a.settings = append(a.settings, Setting{Name: setting, Value: string(plain), IsReset: string(kind) == "c"})
 	}
 }
 
@@ -374,7 +387,7 @@ func (c *Changes) After(kept Kept, q Question, a *Answer, tracked func(name stri
 	for _, x := range a.settings {
 		_, had := kept.Settings.Value(x.Name)
 		switch {
-		case tracked(x.Name), x == Setting{role, "none"} && !roleless, slices.Contains(a.unset, x.Name):
+		case tracked(x.Name), x == Setting{Name: role, Value: "none"} && !roleless, slices.Contains(a.unset, x.Name):
 		case c.isMaskedReset(x.Name, a):
 		case slices.Contains(a.privileged, x.Name) && !had && !slices.Contains(c.names, x.Name): // by a function with its owner's rights
 			pins |= Fixed

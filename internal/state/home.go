@@ -89,7 +89,7 @@ func leads(lexer *sqltext.Lexer, t sqltext.Token, home Settings) leading {
 			name, l.resets = role, true
 		}
 		if value, ok := home.Value(name); ok && a.Back {
-			l.ofTheClient = []Setting{{name, value}}
+			l.ofTheClient = []Setting{{Name: name, Value: value}}
 			l.resets = l.resets || name == role && Role(value).hasOID() // Our SELECT lacks the command tag of the client's SET.
 		} else if l.resets && name == "all" {
 			l.ofTheClient = slices.DeleteFunc(home.List(), func(x Setting) bool { return x.Name == role }) // RESET ALL leaves it

@@ -11,7 +11,7 @@ import (
 
 // What leads settings back leads to those that the client began with, by SET statements in its place or behind it. The others are sent as they are.
 func TestHome(t *testing.T) {
-	home := MakeSettings([]Setting{{"search_path", "a, b"}, {"timezone", "Asia/Tokyo"}, {"app.x", `it's \`}, {"role", "r"}})
+	home := MakeSettings([]Setting{{Name: "search_path", Value: "a, b"}, {Name: "timezone", Value: "Asia/Tokyo"}, {Name: "app.x", Value: `it's \`}, {Name: "role", Value: "r"}})
 	const path, zone, x, role = `SET "search_path"='a','b'`, `SET "timezone"='Asia/Tokyo'`, `SET "app.x"= E'it''s \\'`, `SET "role"='r'`
 	for _, c := range []struct{ sql, query, parse string }{ // text, added, behind
 		{sql: "SELECT 1"}, {sql: " /* RESET ALL */ SELECT 'RESET ALL';"}, {sql: "SET search_path = x"}, {sql: "RESET work_mem"}, {sql: "SET work_mem TO DEFAULT"},
@@ -40,7 +40,7 @@ func TestItemsOfLists(t *testing.T) {
 	for value, want := range map[string][]string{
 		"a": {"a"}, "": {""}, "A,b": {"a", "b"}, ` "$user" , "A,""b" ,c `: {"$user", `A,"b`, "c"},
 	} {
-		if got := items(Setting{"search_path", value}); !slices.Equal(got, want) {
+		if got := items(Setting{Name: "search_path", Value: value}); !slices.Equal(got, want) {
 			t.Errorf("%s: %q, want %q", value, got, want)
 		}
 	}

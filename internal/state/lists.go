@@ -38,7 +38,7 @@ func items(x Setting) (list []string) {
 
 // Libraries returns the names in a setting such as shared_preload_libraries. A server ignores a list in which a name is empty.
 func Libraries(list string) []string {
-	names := items(Setting{"session_preload_libraries", list})
+	names := items(Setting{Name: "session_preload_libraries", Value: list})
 	if slices.Contains(names, "") {
 		return nil
 	}

@@ -45,8 +45,38 @@ func valueQuery(name string) string {
 	return `SELECT 's',` + literal + `,` + hexOf + `pg_catalog.current_setting(` + literal + `,true)` + hexEnd
 }
 
+// customQuery is valueQuery for a name with a dot. Its row has the kind 'c' if the setting is empty and so is its default. It must run
+// at most once for a name, because the server shows a default only as the result of a reset, which lasts until our transaction ends.
+//
+// That reset fails if the session's role may not change the setting, whose value could then not be restored either. If the query
+// follows settingsQuery, it leaves the settings in that list alone.
+func customQuery(name string, followsList bool) string {
+	literal := literals([]string{name})
+	keepsValue := `value IS NULL`
+	if followsList {
+		keepsValue += ` OR ` + isDeclared(literal)
+	}
+	return `SELECT CASE WHEN ` + keepsValue + ` THEN 's' WHEN ` + isEmptyDefault(literal) + ` THEN 'c' ELSE 's' END,` + foundValue(literal)
+}
+
+// foundValue is the end of a query for one setting: the columns with its name and value, and the FROM clause.
+func foundValue(nameLiteral string) string {
+	return nameLiteral + `,` + hexOf + `value` + hexEnd +
+		` FROM (SELECT pg_catalog.current_setting(` + nameLiteral + `,true) AS value OFFSET 0) AS found`
+}
+
+// isEmptyDefault is the condition that both the column value and the setting's default are empty.
+func isEmptyDefault(nameLiteral string) string {
+	return `pg_catalog.concat(value, pg_catalog.set_config(` + nameLiteral + `,NULL,true)) OPERATOR(pg_catalog.=) ''`
+}
+
+// isDeclared is the condition that the list of settingsQuery has the setting whose name an expression gives.
+func isDeclared(expression string) string {
+	return `pg_catalog.lower(` + expression + `) OPERATOR(pg_catalog.=) ANY (SELECT pg_catalog.lower(name) FROM declared)`
+}
+
 // resetQuery is valueQuery for a setting that may have been reset. It has no row if the setting has its default, and spares the server
-// the list of all settings. An empty custom setting has a row, because another connection would not know it at all.
+// the list of all settings. An empty custom setting has a row as in customQuery, because another connection would not know it at all.
 //
 // The server shows a default only as the result of resetting it, which lasts until our transaction ends. A setting without a row is
 // then reset for good, because the session may have a value of its own that only equals the default.
@@ -57,12 +87,12 @@ func resetQuery(name string) string {
 	literal := literals([]string{name})
 	reset := `pg_catalog.set_config(` + literal + `,NULL,`
 	isKept := `value OPERATOR(pg_catalog.<>) ` + reset + `true)`
+	kind := `'s'`
 	if !declared(name) {
 		isKept += ` OR value OPERATOR(pg_catalog.=) ''`
+		kind = `CASE WHEN ` + isEmptyDefault(literal) + ` THEN 'c' ELSE 's' END`
 	}
-	return `SELECT 's',` + literal + `,` + hexOf + `value` + hexEnd +
-		` FROM (SELECT pg_catalog.current_setting(` + literal + `,true) AS value OFFSET 0) AS found` +
-		` WHERE CASE WHEN ` + isKept + ` THEN true ELSE ` + reset + `false) IS NULL END`
+	return `SELECT ` + kind + `,` + foundValue(literal) + ` WHERE CASE WHEN ` + isKept + ` THEN true ELSE ` + reset + `false) IS NULL END`
 }
 
 // PrivilegedQuery has a row for each of some settings that not every user may change. It is no part of a Question.
@@ -79,7 +109,7 @@ func guessesQuery(from string) string {
 	return `SELECT 's', guess, ` + hexOf + `value` + hexEnd +
 		` FROM (SELECT guess, pg_catalog.current_setting(guess, true) AS value FROM ` + from + ` OFFSET 0) AS guesses` +
 		` WHERE CASE WHEN value IS NULL THEN false` +
-		` WHEN pg_catalog.lower(guess) OPERATOR(pg_catalog.=) ANY (SELECT pg_catalog.lower(name) FROM declared) THEN false` +
+		` WHEN ` + isDeclared(`guess`) + ` THEN false` +
 		` ELSE value OPERATOR(pg_catalog.<>) pg_catalog.set_config(guess, NULL, true) END`
 }
 
@@ -136,7 +166,8 @@ const ThingsName = OwnPrefix + "question"
 // IsQuestion reports whether sql is a part of a Question.
 func IsQuestion(sql string) bool {
 	isAboutSettings := strings.HasPrefix(sql, "SELECT 's',") || strings.HasPrefix(sql, settingsHead)
-	return isAboutSettings || strings.HasPrefix(sql, "SELECT 'p',") || sql == LocksQuery
+	isAboutCustomSetting := strings.HasPrefix(sql, "SELECT CASE WHEN ") && strings.Contains(sql, " THEN 'c' ELSE 's' END,")
+	return isAboutSettings || isAboutCustomSetting || strings.HasPrefix(sql, "SELECT 'p',") || sql == LocksQuery
 }
 
 // literals returns the texts in quotes, with commas between them.

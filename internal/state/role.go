@@ -66,7 +66,7 @@ func (r Role) writeTaking(b *strings.Builder, local bool) {
 // statement takes the role. SET accepts only a name, so a role with an OID needs a SELECT, which takes the transaction's snapshot.
 func (r Role) statement(local bool) string {
 	if !r.hasOID() {
-		return setStatement(Setting{role, r.Name()}, local)
+		return setStatement(Setting{Name: role, Value: r.Name()}, local)
 	}
 	var b strings.Builder
 	begin(&b)
@@ -100,7 +100,7 @@ func (s Settings) Role() Role {
 
 // WithRole is s with that role in place of any other.
 func (s Settings) WithRole(r Role) Settings {
-	return MakeSettings(append(s.List(), Setting{role, string(r)}))
+	return MakeSettings(append(s.List(), Setting{Name: role, Value: string(r)}))
 }
 
 // WithDoubtedRole is s with a role that no client has. Change then takes the client's role again, which makes the server check it.

@@ -10,7 +10,18 @@ import (
 
 // Setting is the value of one setting as the server spells it. Names are in lower case, values in the server's encoding.
 // The value of "role" is a Role.
-type Setting struct{ Name, Value string }
+type Setting struct {
+	Name, Value string
+	// IsReset marks a custom setting that exists with an empty default, as it does after a RESET. It is restored by a reset, because
+	// an extension that is loaded on another connection may define the setting, with another default, and refuse an empty value.
+	IsReset bool
+}
+
+// In the text of Settings, each name follows one of these bytes.
+const (
+	valueTag = '='
+	resetTag = '-'
+)
 
 // Settings are those that differ from what a login to the server gives, of a client or of a server connection. Equal ones are
 // one and the same, so that "do they differ?" is one comparison. The zero value is none.
@@ -30,6 +41,11 @@ func MakeSettings(list []Setting) Settings {
 	}
 	var b strings.Builder
 	for _, s := range sorted {
+		if s.IsReset {
+			b.WriteByte(resetTag)
+		} else {
+			b.WriteByte(valueTag)
+		}
 		b.WriteString(s.Name)
 		b.WriteByte(0)
 		b.WriteString(s.Value)
@@ -45,26 +61,38 @@ func (s Settings) List() (list []Setting) {
 	}
 	for rest := s.h.Value(); rest != ""; {
 		var x Setting
-		x.Name, rest, _ = strings.Cut(rest, "\x00")
-		x.Value, rest, _ = strings.Cut(rest, "\x00")
+		x, rest = cutSetting(rest)
 		list = append(list, x)
 	}
 	return list
 }
 
+// cutSetting returns the first setting in the text of Settings, and the text of the others.
+func cutSetting(text string) (x Setting, rest string) {
+	x.IsReset = text[0] == resetTag
+	x.Name, rest, _ = strings.Cut(text[1:], "\x00")
+	x.Value, rest, _ = strings.Cut(rest, "\x00")
+	return x, rest
+}
+
 // Value is that of a setting; ok is false if s has none.
 func (s Settings) Value(name string) (value string, ok bool) {
+	x, ok := s.Find(name)
+	return x.Value, ok
+}
+
+// Find returns the setting with a name, and reports whether s has one.
+func (s Settings) Find(name string) (x Setting, found bool) {
 	if s == (Settings{}) {
-		return "", false
+		return Setting{}, false
 	}
 	for rest := s.h.Value(); rest != ""; {
-		var x Setting
-		x.Name, rest, _ = strings.Cut(rest, "\x00")
-		if x.Value, rest, _ = strings.Cut(rest, "\x00"); x.Name == name {
-			return x.Value, true
+		x, rest = cutSetting(rest)
+		if x.Name == name {
+			return x, true
 		}
 	}
-	return "", false
+	return Setting{}, false
 }
 
 // Beside is s with those of other that s lacks and except does not name.
@@ -108,7 +136,12 @@ func Change(have, want Settings) string {
 		}
 	}
 	for _, x := range wanted {
-		if old, ok := have.Value(x.Name); x.Name != role && !(ok && old == x.Value) {
+		old, _ := have.Find(x.Name)
+		switch {
+		case x.Name == role, x == old:
+		case x.IsReset:
+			reset(x.Name)
+		default:
 			set(x.Name, x.Value)
 		}
 	}

@@ -153,11 +153,13 @@ func (l *Lease) MayInspectAgain(e *pgerr.Error) bool {
 	statements := l.Backend.Statements()
 	wasDroppedByAFunction := statements.HasInspection() && e.Code == pgerr.InvalidStatementName
 	statements.NoteInspection(false)
-	if e.Code != pgerr.InsufficientPrivilege {
-		return wasDroppedByAFunction
+	changes := l.Session.Changes
+	lacksPrivilege := e.Code == pgerr.InsufficientPrivilege
+	if changes.Asked.TriesResets && (lacksPrivilege || e.Code == pgerr.CantChangeRuntimeParam) {
+		changes.NoteRefusedReset()
+		return true
 	}
-	// After a failure, the list of all settings takes the place of the resets.
-	return l.Session.Changes.Asked.TriesResets || l.Backend.InspectionAccess().Lower(e.Message)
+	return wasDroppedByAFunction || lacksPrivilege && l.Backend.InspectionAccess().Lower(e.Message)
 }
 
 func readAnswer(answers []byte) state.Answer {

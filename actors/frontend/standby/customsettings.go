@@ -40,7 +40,8 @@ func (pl *Planner) noteCustomSettings(names []string, assigned []byte) reads.Rea
 	}
 	known := pl.Recent.customDefaults[pl.Route.Pool]
 	for _, name := range names {
-		if _, isSet := pl.Session.Settings.Value(name); isSet || isAmong(name, assigned) {
+		own, found := pl.Session.Settings.Find(name)
+		if found && !own.IsReset || isAmong(name, assigned) {
 			continue
 		}
 		if known == nil {
