@@ -180,6 +180,7 @@ func (b *Backend) readyForQuery(body []byte, seen *Seen) error {
 	}
 	b.dropCheck()
 	b.lastCode = "" // a server that ends is not ready for anything, so an earlier warning was a client's own RAISE
+	b.holding.wasAnswered = true
 	seen.Ready++
 	// The holder may give an idle connection back. What follows, such as the error of a server that shuts down, is then not for its client.
 	seen.endsPart = b.conversation.Idle() || b.prelude.mutesReports

@@ -117,6 +117,10 @@ type Backend struct {
 	mayTerminate bool // what was sent to the server ends at a message boundary, so a Terminate may follow
 	silent       bool // see Close.Silent
 	garbled      bool // see Garbled
+
+	// These are for a close without a warning (unwarned.go).
+	closedUnwarnedAt mono.Time
+	delayedEnd       eventloop.Timer
 }
 
 // New makes the actor. The lane spawns it on loop with mailbox mb. It begins to dial when it is started.
@@ -240,6 +244,7 @@ func (b *Backend) shut() {
 	b.loop.StopTimer(&b.cleanLimit)
 	b.loop.StopTimer(&b.nextCancel)
 	b.loop.StopTimer(&b.alarm)
+	b.loop.StopTimer(&b.delayedEnd)
 	b.loop.StopTimer(&b.promotion.timer)
 	b.endUse()
 	b.dropCheck()

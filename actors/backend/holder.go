@@ -54,6 +54,8 @@ type holding struct {
 	answer  heldAnswer
 	// wantsCancel is set if the client has asked to cancel requests that are still unanswered.
 	wantsCancel bool
+	// wasAnswered is set once the server has been ready for a query of this holder's. From then on, its idle time is the holder's.
+	wasAnswered bool
 	// rules are those of the gate that are in force. screen counts while the screenRule is among them.
 	rules  rules
 	screen screen

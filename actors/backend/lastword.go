@@ -11,7 +11,8 @@ import (
 
 // A server that shuts down sends a last error or warning, together with whatever it has of its present answer. A client's session gets
 // neither. It can then still send the request to another server, or tell its client of the loss in its own words. Other FATAL errors,
-// such as a time limit or a protocol violation, concern the client's own session and are passed on.
+// such as a time limit or a protocol violation, concern the client's own session and are passed on. The exception is an
+// idle_session_timeout that has expired while the connection was in the pool.
 
 // lastWord is the message with which a server announces its end.
 type lastWord struct {
@@ -41,6 +42,15 @@ func (b *Backend) passUntilLastWord(answers conversation.Answers) int {
 	return 0
 }
 
+// isTimeoutInPool reports whether an error ends a connection for its idle time before the present holder got it.
+func (b *Backend) isTimeoutInPool(code string) bool {
+	return code == pgerr.IdleSessionTimeout && !b.holding.wasAnswered
+}
+
+// TimedOutInPool reports whether the connection has ended with such an error. The server checks for that timeout before it acts on a
+// message, so nothing that the holder has sent has run.
+func (b *Backend) TimedOutInPool() bool { return b.isTimeoutInPool(b.lastCode) }
+
 // findLastWord takes a warning for one only if it is the first of its kind, and nothing follows it.
 func (b *Backend) findLastWord(answers conversation.Answers) (lastWord, bool) {
 	sawShutdownCode := false
@@ -52,7 +62,7 @@ func (b *Backend) findLastWord(answers conversation.Answers) (lastWord, bool) {
 		fields := a.ErrorFields()
 		code, severity := string(fields.Code), string(fields.Severity)
 		isShutdown := announcesShutdown(code)
-		concernsServer := isShutdown || b.isStandbysOwn(code)
+		concernsServer := isShutdown || b.isStandbysOwn(code) || b.isTimeoutInPool(code)
 		isCertain := severity == "PANIC" || severity == pgerr.SeverityFatal && concernsServer
 		isFirstWarning := isShutdown && severity == "WARNING" && !sawShutdownCode && !a.IsUnfinished
 		if isCertain || isFirstWarning && i == len(answers)-1 {

@@ -70,6 +70,10 @@ func (b *Backend) OnClosed(_ *eventloop.Conn, err error) {
 	if errors.Is(err, io.EOF) {
 		err = errors.New("server closed the connection")
 	}
+	if b.isUnwarnedAtWork() {
+		b.endAfterCrashWarnings(err)
+		return
+	}
 	if b.terminated { // A process closes its socket last, when it has released its locks.
 		b.reportCleaned(true)
 	}

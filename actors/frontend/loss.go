@@ -49,6 +49,7 @@ func (f *Frontend) ServerLost(e *pgerr.Error) {
 func (f *Frontend) superseded(m *lane.Superseded) {
 	switch {
 	case f.lease == nil || f.lease.Backend != m.Backend: // it was given back before the message arrived
+	case m.Backend.ClosedUnwarnedAt() != 0: // Nothing can pass any more, and ServerLost follows.
 	case m.Obsolete:
 		f.drain(pgerr.DatabaseChanged(), false)
 	case f.Reading == reads.Fresh && f.canLeaveStandbyNow(): // the client has not asked for this standby
@@ -85,7 +86,7 @@ func (f *Frontend) loseConnection(why string) {
 	switch {
 	case f.phase == phase.Asking && !f.ownQuery.isFor(relay.ForReplay):
 		f.lostDuringOwnQuery(why)
-	case f.canLeaveStandbyNow():
+	case f.canLeaveStandbyNow() && !hasCrashedServer(&f.Client, b.Host(), b.ClosedUnwarnedAt()):
 		f.fallBack(cmp.Or(b.Refusal().Reason, reads.Lost), pool.Broken)
 	case f.phase == phase.Active && b.Farewell(): // the client has got a FATAL error about its own session
 		f.giveBack(pool.Broken)
@@ -97,7 +98,7 @@ func (f *Frontend) loseConnection(why string) {
 			f.preludeFailed(pool.Broken)
 		case f.loss != nil && !f.loss.is(resent):
 			f.replacementLost()
-		case f.resolveLoss(why):
+		case !b.TimedOutInPool() && f.resolveLoss(why):
 		default:
 			f.decideAboutLoss(why)
 		}
@@ -135,7 +136,7 @@ func (f *Frontend) decideAboutLoss(why string) {
 	facts, unanswered := f.factsOfLoss()
 	decision := replay.Decide(facts)
 	var history *replay.History
-	if decision.Action == replay.FailBlock {
+	if decision.Action == replay.FailBlock && !facts.CrashedServer {
 		history = f.repeatableHistory(facts, unanswered)
 	}
 	if l.Journal.ParameterReported() && history == nil {
@@ -146,7 +147,7 @@ func (f *Frontend) decideAboutLoss(why string) {
 
 	f.loss = nil // this may be the loss of a request that was resent
 	lost := &loss{Client: &f.Client, why: why, request: unanswered, outcome: decision.Outcome}
-	lost.origin = l.Backend.Origin(l.Backend.LastCode())
+	lost.noteConnection(l.Backend)
 	lost.isRecoveryConflict = l.endedForReplay()
 	if f.mustCheckNames(lost, facts, decision) {
 		f.checkNames(lost, decision)
@@ -242,6 +243,8 @@ func (f *Frontend) factsOfLoss() (replay.Loss, replay.Request) {
 		Unsent:      l.Backend.Withheld() && f.loss == nil,
 		NothingRan:  !l.MayHaveRun,
 
-		ReliesOnBegin: unanswered.ReliesOnBegin,
+		ReliesOnBegin:  unanswered.ReliesOnBegin,
+		TimedOutInPool: l.Backend.TimedOutInPool(),
+		CrashedServer:  hasCrashedServer(&f.Client, l.Backend.Host(), l.Backend.ClosedUnwarnedAt()),
 	}, unanswered
 }

@@ -5,10 +5,12 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
+	"fencepost/actors/backend"
 	"fencepost/actors/frontend/client"
 	"fencepost/actors/frontend/receipts"
 	"fencepost/actors/frontend/recovery"
 	"fencepost/actors/frontend/shared"
+	"fencepost/internal/mono"
 	"fencepost/internal/outcome"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/replay"
@@ -27,8 +29,10 @@ type loss struct {
 	// isRecoveryConflict says that a standby has ended the connection because the read was in the way of its recovery.
 	isRecoveryConflict bool
 	// origin is the lost connection, for the status page.
-	origin     pgerr.Origin
-	isRecorded bool
+	origin pgerr.Origin
+	// closedUnwarnedAt is the ClosedUnwarnedAt of that connection.
+	closedUnwarnedAt mono.Time
+	isRecorded       bool
 
 	// commit is there if the request was to commit a transaction whose outcome can be resolved. obstacle is why that is not known yet.
 	commit   *receipts.LostCommit
@@ -65,6 +69,22 @@ const (
 
 // is reports whether there is a loss, and it is in this state.
 func (l *loss) is(state lossState) bool { return l != nil && l.state == state }
+
+// noteConnection notes how the lost connection has ended.
+func (l *loss) noteConnection(b *backend.Backend) {
+	l.origin = b.Origin(b.LastCode())
+	l.closedUnwarnedAt = b.ClosedUnwarnedAt()
+}
+
+// crashedServer reports whether the lost request is known by now to have crashed its server.
+func (l *loss) crashedServer() bool {
+	return hasCrashedServer(l.Client, l.origin.Host, l.closedUnwarnedAt)
+}
+
+// hasCrashedServer reports whether a host has closed a client's connection without a warning, and has warned others of a crash.
+func hasCrashedServer(c *client.Client, host string, closedUnwarnedAt mono.Time) bool {
+	return closedUnwarnedAt != 0 && c.Route.Spec.Shard.Crashes.BeganAt(host, closedUnwarnedAt.Time())
+}
 
 // moveTo changes the state. It stops the Recovery, whose work is then over.
 func (l *loss) moveTo(state lossState) {
@@ -106,6 +126,9 @@ func (l *loss) failed(reason replay.Reason, detail string) *pgerr.Error {
 		e = pgerr.ReplayDiffers(why)
 	case reason == replay.Cancelled && l.outcome == replay.NoEffect: // otherwise 57014 would deny a write that may have happened
 		e = pgerr.Canceled()
+	}
+	if l.crashedServer() {
+		e = pgerr.AfterCrash(e)
 	}
 	if l.postponed != nil && l.postponed.Action == replay.End {
 		e = e.Fatal()

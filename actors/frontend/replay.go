@@ -59,6 +59,11 @@ func (f *Frontend) spawnRecovery(plan recovery.Plan) {
 
 // offerConnectionToRecovery is called when the new connection has the client's settings.
 func (f *Frontend) offerConnectionToRecovery() {
+	runsRequestAgain := f.loss.commit == nil && f.loss.postponed == nil
+	if runsRequestAgain && f.loss.crashedServer() { // A machine that is short of memory can be late with its warnings.
+		f.giveUpReplay(replay.CrashedServer, "")
+		return
+	}
 	if f.loss.resolves() { // the server may have to be asked again and again, or may wait for a standby
 		f.lease.Backend.WakeHolderAfter(max(f.attempt.Deadline.Sub(f.Now()), minInquiryTime))
 	}

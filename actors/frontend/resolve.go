@@ -47,7 +47,7 @@ func (f *Frontend) resolveLoss(why string) bool {
 		f.loss.survived()
 	}
 	lost := &loss{Client: &f.Client, why: why, request: unanswered, commit: commit}
-	lost.origin = f.lease.Backend.Origin(f.lease.Backend.LastCode())
+	lost.noteConnection(l.Backend)
 	if commit.SeemsRolledBack() {
 		commit.Result = outcome.NotCommitted
 	}
@@ -69,7 +69,7 @@ func (f *Frontend) commitResolved(verdict outcome.Verdict, primary outcome.Serve
 		f.answerLostCommit()
 	case verdict.Result == outcome.Unknown:
 		f.giveUpReplay(replay.NotProved, verdict.Why)
-	case commit.MayRunAgain && !hasLeft:
+	case commit.MayRunAgain && !hasLeft && !f.loss.crashedServer():
 		f.loss.survived() // the second run is a transaction of its own, of which this verdict says nothing
 		f.loss.commit = nil
 		f.lease.Replay = relay.ReplayProgress{}

@@ -31,6 +31,17 @@ func LostUnanswered(why string) *Error {
 		Hint:   "Check whether the change was made before you repeat it, for example by a unique key that it wrote."}
 }
 
+// AfterCrash changes the error of a lost request whose server process has died. A retry could crash the server again.
+func AfterCrash(lost *Error) *Error {
+	e := *lost
+	e.Detail += " Its server process died, and PostgreSQL restarted all sessions."
+	e.Hint = "The request may have caused that, for example by using too much memory. Read the server's log before you repeat it."
+	if e.Code == TransactionOutcomeUnknown {
+		e.Hint += " " + lost.Hint
+	}
+	return &e
+}
+
 // ReplayDiffers fails a block whose reads gave other results on the new server connection.
 func ReplayDiffers(why string) *Error {
 	e := LostTransaction(why)

@@ -90,6 +90,7 @@ func table() []row {
 		{"WriteStopped", WriteStopped("why"), e, "57P01", "the transaction was lost before it committed", false},
 		{"CommitNotFound", CommitNotFound("why"), e, "40001", "the transaction was lost before it committed", false},
 		{"CommitNotResolved", CommitNotResolved("why", "no proof", 7, "0/1", 1), e, "08007", "the server connection was lost before the answer", false},
+		{"AfterCrash", AfterCrash(LostUnanswered("why")), e, "08007", "the server connection was lost before the answer", false},
 		{"LostUnanswered", LostUnanswered("why"), e, "08007", "the server connection was lost before the answer", false},
 		{"Canceled", Canceled(), e, "57014", "canceling statement due to user request", true},
 		{"StatementMode", StatementMode(), f, "0A000", "transaction blocks not allowed in statement pooling mode", false},

@@ -23,6 +23,10 @@ type Loss struct {
 	Unsent bool
 	// NothingRan says that the server has got no whole message of the request that can run code.
 	NothingRan bool
+	// TimedOutInPool says that the server had given up the idle connection before the client's first request arrived.
+	TimedOutInPool bool
+	// CrashedServer says that the request's server process has died, and has taken all other sessions with it.
+	CrashedServer bool
 }
 
 // Action is what the frontend does about a loss; see the package's diagram.
@@ -77,6 +81,7 @@ const (
 	MayWrite      Reason = "write"
 	Cancelled     Reason = "cancelled"
 	LostAgain     Reason = "lost_again"
+	CrashedServer Reason = "crashed_server"
 	NotProved     Reason = "not_proved"
 	NoServer      Reason = "no_server"
 	Differs       Reason = "results_differ"
@@ -90,7 +95,7 @@ type Decision struct {
 	Reason  Reason
 }
 
-// Decide depends on the client's side alone: every kind of death has the same result.
+// Decide has the same result for every way in which a server can end, apart from TimedOutInPool and CrashedServer.
 func Decide(l Loss) Decision {
 	if l.ReliesOnBegin && l.Cancelled { // The cancel may have hit the BEGIN.
 		l.Kind = Opaque
@@ -99,6 +104,8 @@ func Decide(l Loss) Decision {
 	switch {
 	case o == NoWork && !l.Stateful && !l.Forwarded && !l.Ending:
 		return Decision{Move, o, ""}
+	case l.TimedOutInPool && o == NoEffect && l.canBeResent(): // The session has no state on that connection yet.
+		return Decision{Resend, o, ""}
 	case l.Disabled:
 		return Decision{End, o, Disabled}
 	case l.Ending:
@@ -109,6 +116,8 @@ func Decide(l Loss) Decision {
 		return Decision{End, o, SessionState}
 	case l.TooLong:
 		return Decision{End, o, TooLong}
+	case o == RolledBack && l.CrashedServer:
+		return Decision{FailBlock, o, CrashedServer}
 	case o == RolledBack:
 		return Decision{FailBlock, o, InTransaction}
 	case l.Kind == Opaque: // the client may believe that a block is open: no status byte is safe
@@ -117,6 +126,8 @@ func Decide(l Loss) Decision {
 		return Decision{FailStatement, o, MayWrite}
 	case l.Cancelled:
 		return Decision{FailStatement, o, Cancelled}
+	case l.CrashedServer:
+		return Decision{FailStatement, o, CrashedServer}
 	case l.Again:
 		return Decision{FailStatement, o, LostAgain}
 	case l.Kind == Select:
@@ -125,11 +136,19 @@ func Decide(l Loss) Decision {
 	return Decision{Resend, o, ""}
 }
 
+// canBeResent reports whether the whole request is kept, and its client still waits for the whole answer.
+func (l Loss) canBeResent() bool {
+	isAwaited := !l.Cancelled && !l.Ending
+	return isAwaited && !l.TooLong && !l.Forwarded
+}
+
 func (l Loss) outcome() Outcome {
 	inBlock := l.Status != wire.TxIdle
 	commits := l.Kind == Opaque && !l.Uncommitted || l.Kind == Commit && l.Status == wire.TxOpen
 	hasNotRun := l.Unsent || l.NothingRan
 	switch {
+	case l.TimedOutInPool && l.Kind != Idle:
+		return NoEffect
 	case inBlock && (!commits || hasNotRun), l.Kind == Opens:
 		return RolledBack
 	case l.Kind == Idle:

@@ -1,0 +1,83 @@
+package recovery
+
+import (
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/product"
+	. "fencepost/test/e2e"
+)
+
+// endlessRead would be replayed, and would then keep its client waiting.
+const endlessRead = "SELECT count(*) FROM t, (SELECT generate_series(1, 1e15)) AS endless"
+
+// killEndlessRead does to the read's process what the kernel does when the machine is out of memory.
+func killEndlessRead(t *testing.T, n *pgcluster.Node) {
+	t.Helper()
+	var pid int
+	Await(t, "the read runs", func() bool {
+		const find = "SELECT pid FROM pg_stat_activity WHERE state = 'active' AND query LIKE '%AS endless' AND query_start < now() - '50ms'::interval"
+		return n.QueryRow(t.Context(), find, &pid) == nil
+	})
+	Must(t, syscall.Kill(pid, syscall.SIGKILL))
+}
+
+// hearsOfCrash reads the error for a killed request, up to the next ReadyForQuery.
+func hearsOfCrash(t *testing.T, g *Group, c *Raw, code string) {
+	t.Helper()
+	m, err := c.Next()
+	Must(t, err)
+	text := string(m.Body)
+	Mentions(t, "the error", text, "C"+code, "restarted all", "server's log")
+	Same(t, "a retry is called safe", strings.Contains(text, "safe"), false)
+	_, err = c.Answers(1)
+	Must(t, err)
+	isListed := slices.ContainsFunc(g.Rows("SHOW FAILOVERS"), func(r product.Row) bool { return r["reason"] == "crashed_server" && r["code"] == code })
+	Same(t, "SHOW FAILOVERS gives the reason", isListed, true)
+}
+
+func TestRequestThatCrashedItsServerIsNotReplayed(t *testing.T) {
+	t.Parallel()
+	g := NewGroup(t, Front{Standbys: 1, Sections: MoreDatabases("e2e"), Lines: []string{`failover_max_reconnect = "1m"`, `server_login_retry = "100ms"`}})
+	g.SQL("CREATE TABLE t AS SELECT 1 AS n", "CREATE TABLE locked AS TABLE t", "GRANT ALL ON t, locked TO PUBLIC")
+
+	// The read beside the killed one is warned, and is replayed.
+	holder, bystander, c := MustLogin(t, g.Direct()), MustLogin(t, g.Transaction()), MustLogin(t, g.Transaction())
+	holder.Does(t, "BEGIN", "LOCK locked")
+	Must(t, bystander.Send(Query("TABLE locked")))
+	g.Eventually(1, "wait_event_type = 'Lock'")
+	Must(t, c.Send(Query(endlessRead)))
+	killEndlessRead(t, g.Node)
+	hearsOfCrash(t, g, c, "08007")
+	bystander.Hears(t, "the other read", "T D[1] C[SELECT 1] Z[I]")
+	c.Asks(t, "TABLE t", "1")
+
+	g.Whole(g.Transaction(), 2) // A busy connection can miss its warning, so the crash gets idle witnesses.
+	c = MustLogin(t, g.Mode("repeats"))
+	c.Does(t, "BEGIN READ ONLY", "TABLE t")
+	Must(t, c.Send(Query(endlessRead)))
+	killEndlessRead(t, g.Node)
+	hearsOfCrash(t, g, c, "57P01")
+	c.Does(t, "ROLLBACK")
+	c.Asks(t, "TABLE t", "1")
+}
+
+func TestReadThatCrashedAStandbySparesThePrimary(t *testing.T) {
+	t.Parallel()
+	g := NewGroup(t, Front{Standbys: 1, Lines: []string{`reads = "fresh"`}})
+	g.SQL("CREATE TABLE t AS SELECT 1 AS n", "GRANT ALL ON t TO PUBLIC")
+	standby := g.Nodes[1]
+
+	c := MustLogin(t, g.Transaction())
+	Await(t, "the standby serves reads", func() bool {
+		c.Asks(t, "SELECT count(*) FROM t", "1")
+		return g.Holds(standby, "EXISTS (SELECT FROM pg_stat_activity WHERE query = 'SELECT count(*) FROM t')")
+	})
+	Must(t, c.Send(Query(endlessRead)))
+	killEndlessRead(t, standby)
+	hearsOfCrash(t, g, c, "08007")
+	c.Asks(t, "TABLE t", "1")
+}
