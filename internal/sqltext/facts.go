@@ -17,10 +17,10 @@ func (f Facts) May(d Does) bool { return f.Session.May(d) }
 
 // Deallocates is the name in a text that is DEALLOCATE of one statement and nothing else, "" for any other.
 func (f Facts) Deallocates() string {
-	if f.Session == nil {
+	if f.Session == nil || f.Statements != 1 || len(f.Session.Drops) == 0 {
 		return ""
 	}
-	return f.Session.Drops
+	return f.Session.Drops[0]
 }
 
 // Executes is Report.Executes, or "" without a report.

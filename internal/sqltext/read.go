@@ -131,11 +131,13 @@ func (r *reader) read() Facts {
 		r.Does |= anything
 	}
 	if r.Unsure || f.Statements > 1 {
-		if r.Drops != "" {
+		if r.Drops != nil {
 			r.Does |= DropsSome
 		}
-		r.Drops = ""
 		r.Executes = ""
+	}
+	if r.Unsure {
+		r.Drops = nil
 	}
 	if r.Does&(Hidden|Keeps|Calls) != 0 && mayNameSequences(r.text) {
 		r.Does |= Sequences

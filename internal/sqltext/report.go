@@ -30,7 +30,7 @@ const (
 	Lasts                           // Sticks, and only the end of the connection removes that state
 	Loads                           // LOAD, which Sticks and Lasts unless the server process has Report.Library already
 	MovesLibraries                  // sets LibraryPath, perhaps only until the transaction ends
-	DropsSome                       // has a DEALLOCATE among other statements or in a DO block, so that Report.Drops is empty
+	DropsSome                       // has a DEALLOCATE among other statements or in a DO block, so that Facts.Deallocates is empty
 )
 
 // Report is what a text may do to its session. It is not changed any more.
@@ -42,7 +42,7 @@ type Report struct {
 	Functions  []string  // called and not built in, without their schemas
 	Parameters []int     // $n whose values are names of settings
 	Locals     []int     // the same for settings that last as long as the transaction
-	Drops      string    // the name in a text that is one DEALLOCATE
+	Drops      []string  // the names in its DEALLOCATE statements, all of them and in order; nil unless the text was read for certain
 	Executes   string    // the name in a text that is one EXECUTE, also inside EXPLAIN or CREATE TABLE AS
 	Library    string    // the name in a LOAD
 	Channels   []Channel // of LISTEN and UNLISTEN, in order
@@ -74,7 +74,7 @@ var (
 // Unread are the facts of what is too long, or not there as a whole.
 func Unread() Facts { return Facts{Session: unread, Traits: Defines} }
 
-// MaxNamed bounds each list of a Report but Channels. A full one may lack some.
+// MaxNamed bounds each list of a Report but Channels and Drops. A full one may lack some.
 const MaxNamed = 256
 
 // Note adds a name to such a list.

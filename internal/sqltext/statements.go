@@ -92,7 +92,9 @@ func (r *reader) deallocate() {
 	if r.Does |= Frees; l.Is(name, "all") {
 		r.Does |= Clears
 	} else if name.IsName() && l.Next().Ends() {
-		if r.Drops = l.Identifier(name); strings.HasPrefix(r.Drops, SharedPrefix) {
+		dropped := l.Identifier(name)
+		r.Drops = append(r.Drops, dropped)
+		if strings.HasPrefix(dropped, SharedPrefix) {
 			r.Does |= Keeps // the question counts the shared statements
 		}
 	}

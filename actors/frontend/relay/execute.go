@@ -15,13 +15,17 @@ import (
 // statement under the client's name until the transaction ends. The name is not replaced in the SQL, because that SQL may itself be a
 // prepared statement that moves between connections, and because the server's errors quote the name.
 
-// exposedStatements is the feature that removes the copies.
+// exposedStatements is the feature that removes the copies, and the placeholders of deallocate.go.
 type exposedStatements struct {
 	NoFeature
 	lease *Lease
 	names map[string]struct{}
 	// queryWaits is set while the client's next message is a Query whose copy has been sent.
 	queryWaits bool
+	// isDeallocating is set while a Query with placeholders in front of it is unanswered. pendingDrops are the names in those of its
+	// DEALLOCATE statements that have not succeeded yet, in order.
+	isDeallocating bool
+	pendingDrops   []string
 }
 
 // AfterTransaction implements Feature.
@@ -60,12 +64,17 @@ func (r *Pass) canExpose(name string) bool {
 	return !r.nameIsUncertain() && r.Session.Names.CanExpose(name)
 }
 
+// joinExposedStatements puts the feature in force, unless the lease has it already.
+func (l *Lease) joinExposedStatements() {
+	if l.exposed == nil {
+		l.exposed = &exposedStatements{lease: l, names: map[string]struct{}{}}
+		l.Join(l.exposed)
+	}
+}
+
 // expose puts the copy in front of the present message.
 func (r *Pass) expose(name string) {
-	if r.exposed == nil {
-		r.exposed = &exposedStatements{lease: r.Lease, names: map[string]struct{}{}}
-		r.Join(r.exposed)
-	}
+	r.joinExposedStatements()
 	r.exposed.names[name] = struct{}{}
 	r.BeginEdit()
 	r.Out = r.Session.Names.Expose(r.Out, r.Backend.Statements(), name)

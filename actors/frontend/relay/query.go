@@ -49,6 +49,8 @@ func (r *Pass) editQuery(m request.Message) *pgerr.Error {
 	}
 	if name := r.Text.Facts.Deallocates(); name != "" {
 		r.rewriteDeallocate(m, name)
+	} else if report := r.Text.Facts.Session; report.May(sqltext.DropsSome) {
+		r.followDeallocations(report.Drops)
 	}
 	return nil
 }

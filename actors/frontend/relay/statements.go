@@ -184,9 +184,9 @@ func (r *Pass) noteBind(m request.Message, bind *request.Bind, facts sqltext.Fac
 		r.Waits = true
 	case len(report.Parameters) > 0:
 		report = report.Bound(bind.Parameter)
-	case report.Drops != "" && !r.nameIsUncertain() && names.Has([]byte(report.Drops)):
+	case facts.Deallocates() != "" && !r.nameIsUncertain() && names.Has([]byte(facts.Deallocates())):
 		r.BeginEdit()
-		r.Out = names.Deallocating(r.Out, statements, report.Drops)
+		r.Out = names.Deallocating(r.Out, statements, facts.Deallocates())
 	}
 	if r.Waits {
 		return
