@@ -77,10 +77,10 @@ func (f *Frontend) answerWithoutServer(p []byte) bool {
 
 	now := f.Now()
 	form := backend.QueryBegin
-	if bare.IsExtended {
+	if bare.IsExtended && !bare.ClosesPortal {
 		form = backend.PortalBegin
 	}
-	f.Scratch = appendStepAnswers(f.Scratch[:0], bare)
+	var warning *pgerr.Error
 	status := wire.TxOpen
 	switch {
 	case bare.Kind != sqltext.Begin:
@@ -96,31 +96,39 @@ func (f *Frontend) answerWithoutServer(p []byte) bool {
 		f.txBegan = now
 	default:
 		f.opening = openingOf(backend.Begin{Form: form, Modes: f.opening.begin.Modes})
-		f.Scratch = wire.AppendWarning(f.Scratch, pgerr.AlreadyInTransaction())
+		warning = pgerr.AlreadyInTransaction()
 	}
 	f.requested = now
-	f.Scratch = wire.AppendReadyForQuery(wire.AppendCommandComplete(f.Scratch, bare.Tag), status)
+	f.Scratch = wire.AppendReadyForQuery(appendBareAnswers(f.Scratch[:0], p, bare.Tag, warning), status)
 	f.noteBare(bare, p, f.Scratch)
 	f.Conn.Stash(nil)
 	f.Conn.Write(f.Scratch)
 	return true
 }
 
-// appendStepAnswers appends what a server says to such a request before it runs the statement.
-func appendStepAnswers(out []byte, bare request.Bare) []byte {
-	if bare.ParsedText != nil {
-		out = append(out, client.ParseComplete...)
-	}
-	if bare.IsExtended {
-		out = append(out, wire.MsgBindComplete, 0, 0, 0, 4)
-	}
-	if bare.IsDescribed {
-		out = append(out, wire.MsgNoData, 0, 0, 0, 4)
+// appendBareAnswers appends what a server says to such a request p, except for the ReadyForQuery. warning may be nil.
+func appendBareAnswers(out, p []byte, tag string, warning *pgerr.Error) []byte {
+	for m := range wire.Messages(p) {
+		switch m.Type {
+		case wire.MsgParse:
+			out = append(out, client.ParseComplete...)
+		case wire.MsgBind:
+			out = append(out, wire.MsgBindComplete, 0, 0, 0, 4)
+		case wire.MsgDescribe:
+			out = append(out, wire.MsgNoData, 0, 0, 0, 4)
+		case wire.MsgClose:
+			out = append(out, wire.MsgCloseComplete, 0, 0, 0, 4)
+		case wire.MsgExecute, wire.MsgQuery:
+			if warning != nil {
+				out = wire.AppendWarning(out, warning)
+			}
+			out = wire.AppendCommandComplete(out, tag)
+		}
 	}
 	return out
 }
 
-// noteBare does to the unnamed statement and to the statistics what relaying the request and its answer would have done.
+// noteBare does to the client's statements and to the statistics what relaying the request and its answer would have done.
 func (f *Frontend) noteBare(bare request.Bare, sent, answer []byte) {
 	switch {
 	case bare.ParsedText != nil:
@@ -140,6 +148,9 @@ func (f *Frontend) noteBare(bare request.Bare, sent, answer []byte) {
 	f.Stats.Received += uint64(len(sent))
 	f.Stats.Sent += uint64(len(answer))
 	f.Counts.CountAnsweredHere(&f.Client, &f.session, sent, answer)
+	for _, name := range bare.Closed {
+		f.offlineStatements().Forget(name)
+	}
 }
 
 // sendDeferredBegin sees to it that the server is inside the transaction before it runs the client's request. It reports false if that

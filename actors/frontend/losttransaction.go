@@ -28,6 +28,7 @@ type repeatedParameters struct {
 func (f *Frontend) loseTransaction(lost *loss, history *replay.History, reason replay.Reason) {
 	l := f.lease
 	lost.transaction.Failed = l.Server.Status() == wire.TxFailed
+	lost.transaction.AwaitsBegin = !l.InTransaction()
 	lost.parameters = repeatedParameters{heard: l.Backend.Reports(), areInDoubt: l.Journal.ParameterReported()}
 	if l.Backend.HasPrelude() { // the reports of a request with a prelude are held back until its end
 		lost.parameters.heard = f.session.Reports

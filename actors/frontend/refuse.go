@@ -84,6 +84,7 @@ func (f *Frontend) waitsWithLoneSync() bool {
 }
 
 func (f *Frontend) beginSkipping(e *pgerr.Error) {
+	f.answerClosesBeforeQuery()
 	// A server drops the unnamed statement even if these fail. Otherwise the next Bind would run the previous unnamed statement.
 	if m, _ := request.First(f.Conn.Stashed()); m.Type == wire.MsgQuery || m.IsUnnamedParse() {
 		f.session.DropUnnamed()
@@ -94,6 +95,25 @@ func (f *Frontend) beginSkipping(e *pgerr.Error) {
 	f.scanner.Reset()
 	f.enter(phase.Skipping)
 	f.skipping = skippedRequest{outcomeUnknown: e.Code == pgerr.TransactionOutcomeUnknown}
+}
+
+// answerClosesBeforeQuery carries out the Close messages in front of a refused Query. If the error were theirs, the request would end
+// only with a Sync, which the client does not send.
+func (f *Frontend) answerClosesBeforeQuery() {
+	closes := request.ClosesBeforeQuery(f.Conn.Stashed())
+	if len(closes) == 0 {
+		return
+	}
+	var answers []byte
+	for whole := range wire.Messages(closes) {
+		m, _ := request.First(whole.Whole)
+		if object, _ := m.Object(); object.IsStatement() {
+			f.offlineStatements().Forget(object.Name)
+		}
+		answers = append(answers, wire.MsgCloseComplete, 0, 0, 0, 4)
+	}
+	f.Conn.Stash(f.Conn.Stashed()[len(closes):])
+	f.Conn.Write(answers)
 }
 
 // skip drops what a refused client sends, up to the end of its request. Only a complete message ends the request, because a client that

@@ -25,6 +25,8 @@ type Block struct {
 	Failed bool
 	// Over says that the client has ended the transaction.
 	Over bool
+	// AwaitsBegin says that the client has had no answer to its BEGIN, which may follow a request that only closes statements.
+	AwaitsBegin bool
 
 	toldOfLoss bool
 	// portal is the one that was bound last. portalKind is Commit or Rollback if that Bind has succeeded, and Opaque otherwise.
@@ -45,6 +47,8 @@ func (b *Block) Status() byte {
 		return wire.TxIdle
 	case b.Failed:
 		return wire.TxFailed
+	case b.AwaitsBegin:
+		return wire.TxIdle
 	}
 	return wire.TxOpen
 }

@@ -31,7 +31,11 @@ func (j *Journal) History(unanswered Request, client Client) *History {
 		return nil
 	}
 	for p := bytes.Clone(j.sent[:j.requestStart]); len(p) > 0; {
-		r := client.Reader.Read(p, client.Prepared, nil)
+		closesLen := 0
+		if len(history.Requests) == 0 { // These are repeated together with the BEGIN, because the digest has their answers.
+			closesLen = request.LeadingClosesLen(p)
+		}
+		r := client.Reader.Read(p[closesLen:], client.Prepared, nil)
 		if !r.IsComplete() || r.DependsOnHistory() {
 			return nil
 		}
@@ -46,8 +50,8 @@ func (j *Journal) History(unanswered Request, client Client) *History {
 		case summary.Kind != Show:
 			return nil
 		}
-		history.Requests = append(history.Requests, p[:r.Len])
-		p = p[r.Len:]
+		history.Requests = append(history.Requests, p[:closesLen+r.Len])
+		p = p[closesLen+r.Len:]
 	}
 	return history
 }

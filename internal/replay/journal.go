@@ -120,16 +120,46 @@ func (j *Journal) HasRoomFor(n int) bool {
 
 // Answered notes answers that go to the client. It reports whether they have ended a BEGIN or SAVEPOINT in front of other requests.
 // Drivers send these without waiting for their answers. The present request is then what follows them, as if the driver had waited.
+// The same holds for Close messages in front of a request.
 func (j *Journal) Answered(answers conversation.Answers) (hasMovedOn bool) {
 	if j.hasHistory {
 		j.answers.add(answers)
 	}
-	for !j.answerHasBegun && confirmsPreamble(answers) && j.skipQuery() {
-		answers = answers[2:]
-		hasMovedOn = true
+	for !j.answerHasBegun && len(answers) > 0 {
+		switch {
+		case answers[0].Type == wire.MsgCloseComplete:
+			skipped := j.skipCloses(answers)
+			answers = answers[skipped:]
+			j.answerHasBegun = skipped == 0
+		case confirmsPreamble(answers) && j.skipQuery():
+			answers = answers[2:]
+			hasMovedOn = true
+		default:
+			j.answerHasBegun = true
+		}
 	}
-	j.answerHasBegun = j.answerHasBegun || len(answers) > 0
 	return hasMovedOn
+}
+
+// skipCloses takes answers that begin with a CloseComplete. It makes the present request begin after the messages of
+// request.LeadingClosesLen that they confirm, if more follows these. It returns the number of those answers.
+func (j *Journal) skipCloses(answers conversation.Answers) (skipped int) {
+	if !j.hasRequest { // Nothing is kept that could be skipped, or sent again.
+		if len(answers) > 1 && answers[1].Is(wire.MsgReadyForQuery) {
+			return 2
+		}
+		return 1
+	}
+	end := j.requestStart + request.LeadingClosesLen(j.sent[j.requestStart:])
+	for j.requestStart < end && end < len(j.sent) && skipped < len(answers) {
+		if answer := &answers[skipped]; !answer.Is(wire.MsgCloseComplete) && !answer.Is(wire.MsgReadyForQuery) {
+			break
+		}
+		m, _ := request.First(j.sent[j.requestStart:])
+		j.requestStart += m.Len()
+		skipped++
+	}
+	return skipped
 }
 
 // confirmsPreamble reports whether the answers begin with all that a server says to a BEGIN or SAVEPOINT.

@@ -68,6 +68,13 @@ func (c Client) Classify(p []byte, sentLen int, inTransaction bool) Request {
 	if request.OnlyPrepares(p[:sentLen]) {
 		return Request{Kind: Prepare}
 	}
+	if closesLen := request.LeadingClosesLen(p[:sentLen]); closesLen > 0 {
+		// Only a transaction is sent again, or failed, together with the requests in front of it.
+		following := c.Classify(p[closesLen:], sentLen-closesLen, inTransaction)
+		if following.Kind == Begin || following.Kind == Opens {
+			return Request{Kind: following.Kind, ReliesOnBegin: following.ReliesOnBegin}
+		}
+	}
 	classified := c.summary(c.Reader.Read(p, c.Prepared, nil))
 	isPipeline := classified.Len > 0 && classified.Len < sentLen
 	switch {

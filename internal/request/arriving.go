@@ -45,7 +45,7 @@ func (r *Request) MayBecomeRead() bool {
 }
 
 // OnlyPreparesSession reports whether the request is complete and runs nothing but SET, RESET and DISCARD, or the longer text with
-// RESET ALL that a driver sends in order to keep its prepared statements.
+// RESET ALL that a driver sends in order to keep its prepared statements. A request that only closes statements counts too.
 func (r *Request) OnlyPreparesSession() bool {
 	for i := range r.Statements {
 		facts := r.Statements[i].Facts
@@ -54,5 +54,6 @@ func (r *Request) OnlyPreparesSession() bool {
 			return false
 		}
 	}
-	return r.IsRegular() && len(r.Statements) > 0
+	onlyCloses := r.closesLen > 0 && len(r.parses) == 0
+	return r.IsRegular() && (len(r.Statements) > 0 || onlyCloses)
 }

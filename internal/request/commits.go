@@ -46,6 +46,9 @@ func (w *CommitWatch) NoteOutside(p []byte) {
 
 // isBeginAndMore does not read the text of a Query that comes alone, because most requests are of that kind.
 func isBeginAndMore(p []byte) bool {
+	if len(p) > 0 && p[0] == wire.MsgClose {
+		p = p[LeadingClosesLen(p):]
+	}
 	if len(p) == 0 || p[0] != wire.MsgQuery {
 		return false
 	}

@@ -111,8 +111,8 @@ func emptied(statements []Statement) []Statement {
 func (r *Request) add(m Message, text Text, position int) {
 	switch m.Type {
 	case wire.MsgQuery:
-		// After other messages, the server skips a Query if one of these fails. It is then no end of the request.
-		r.isIrregular = r.isIrregular || position > 0
+		// After messages that can fail, the server may skip a Query. It is then no end of the request.
+		r.isIrregular = r.isIrregular || position > r.closesLen
 		r.Statements = append(r.Statements, Statement{Facts: text.Facts, Text: m.Body, cached: text.cached})
 		r.Len = position + m.Len()
 	case wire.MsgFunctionCall:
@@ -131,8 +131,9 @@ func (r *Request) add(m Message, text Text, position int) {
 		r.mayRunOutOfOrder = r.mayRunOutOfOrder || !executesLastBind
 		r.hasUnexecutedBind = false
 	case wire.MsgClose:
-		object, _ := m.Object()
-		r.dependsOnHistory = r.dependsOnHistory || object.IsStatement()
+		if position == r.closesLen && m.isInfallibleClose() {
+			r.closesLen += m.Len()
+		}
 	case wire.MsgFlush:
 		r.parsesBeforeFlush = len(r.parses)
 	case wire.MsgDescribe:

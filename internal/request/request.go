@@ -23,6 +23,9 @@ type Request struct {
 	// parsesBeforeFlush counts those whose answers the client asks for with a Flush. It may bind them once it has the answers.
 	parsesBeforeFlush int
 
+	// closesLen is the length of the Close messages that the request begins with, as far as these cannot fail.
+	closesLen int
+
 	// lastPortal is the portal of the last Bind, and hasUnexecutedBind says that no Execute has followed that Bind.
 	lastPortal        []byte
 	hasUnexecutedBind bool
@@ -57,9 +60,10 @@ type Statement struct {
 func (r *Request) IsComplete() bool { return r.Len > 0 }
 
 // IsRegular reports whether the request is complete and has nothing but a Query, or well-formed messages of the extended protocol.
+// Close messages may precede the Query.
 func (r *Request) IsRegular() bool { return r.IsComplete() && !r.isIrregular }
 
-// DependsOnHistory reports whether the request makes or closes a named statement, or uses the unnamed statement of an earlier request.
+// DependsOnHistory reports whether the request makes a named statement, or uses the unnamed statement of an earlier request.
 func (r *Request) DependsOnHistory() bool { return r.dependsOnHistory }
 
 // RunsOrPrepares reports whether the request runs a statement that matches, or has the Parse of one.

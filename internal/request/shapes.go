@@ -135,7 +135,8 @@ func RunsUnnamed(p, parseBody []byte) (length int, described bool) {
 	return bound + length, described
 }
 
-// Bare is a request that has a BEGIN, or a COMMIT or ROLLBACK without a chain, and nothing else. Every primary answers it in the same way.
+// Bare is a request that has a BEGIN, or a COMMIT or ROLLBACK without a chain, and nothing else but Close messages.
+// Every primary answers it in the same way.
 type Bare struct {
 	// Kind is sqltext.Begin, Commit or Rollback, and Tag is the command tag of the answer.
 	Kind sqltext.Kind
@@ -148,10 +149,20 @@ type Bare struct {
 	ParsedText []byte
 	// IsDescribed says that the request has a Describe of the portal.
 	IsDescribed bool
+	// Closed are the names of the statements that are gone after the request. ClosesPortal says that the unnamed portal is gone too.
+	Closed       [][]byte
+	ClosesPortal bool
 }
 
 // ReadBare reports whether p is a Bare request with nothing after it. prepared may be nil.
 func (r *Reader) ReadBare(p []byte, prepared Prepared) (Bare, bool) {
+	if mayBeBareWithCloses(p) {
+		return r.readBareWithCloses(p, prepared)
+	}
+	return r.readBareWithoutCloses(p, prepared)
+}
+
+func (r *Reader) readBareWithoutCloses(p []byte, prepared Prepared) (Bare, bool) {
 	m, hasHeader := First(p)
 	if !hasHeader || !m.IsWhole() {
 		return Bare{}, false

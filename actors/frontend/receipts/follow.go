@@ -17,12 +17,14 @@ func (t *Taker) Sends(r *relay.Pass, m request.Message) {
 		return
 	}
 	server := t.Server
-	isQueryInBatch := m.Type == wire.MsgQuery && server.NeedsSync()
+	followsAnsweredCloses := t.hasOnlyClosed && server.Answered()
+	isQueryInBatch := m.Type == wire.MsgQuery && server.NeedsSync() && !followsAnsweredCloses
 	mayNotRun := server.Skipping() || server.HasLostTrack() || server.CopyingIn()
 	if isQueryInBatch || mayNotRun || r.HasAdditions {
 		t.follower.LoseTrack()
 	}
 	if !client.IsIgnoredWhenIdle(m.Type) {
+		t.hasOnlyClosed = m.Type == wire.MsgClose && (t.hasOnlyClosed || !t.isInRequest)
 		t.isInRequest = m.NeedsSync()
 	}
 	switch m.Type {

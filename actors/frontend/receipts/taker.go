@@ -32,6 +32,8 @@ type Taker struct {
 	syncIsTaken bool
 	// isInRequest is set from a request's first message until its last.
 	isInRequest bool
+	// hasOnlyClosed is set while the present request has had nothing but Close messages.
+	hasOnlyClosed bool
 	// awaitsReader is set from the moment when a write waits for the client to read its earlier answers until the next pass.
 	awaitsReader bool
 	// isSecondRun is set while the present request is one that has lost a connection before.
@@ -125,6 +127,8 @@ func (t *Taker) waitIfNeeded(r *relay.Pass, m request.Message) {
 	case !t.isInRequest && t.firstWriteMustWait() && t.nextRequestWantsRest(r):
 		r.Waits = true
 		t.awaitsReader = true
+	case m.Type == wire.MsgQuery && t.hasOnlyClosed && !server.Answered() && t.nextRequestWantsRest(r):
+		r.FlushAndWait() // The exchange for a Query must get no answers to other messages.
 	case m.Type == wire.MsgExecute && t.follower.IsCommit(m.Portal()):
 		if t.follower.CommitWantsAnswers() && server.IsOpen(wire.MsgExecute) {
 			r.FlushAndWait()

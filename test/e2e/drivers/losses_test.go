@@ -45,12 +45,14 @@ func scriptRunners(t *testing.T) []scriptRunner {
 		}
 	}
 	const folder = "testdata/drivers/losses/"
-	java := func(option string) func(Place, []string) ([]string, error) {
-		return program("java", "-Xmx128m", "-XX:TieredStopAtLevel=1", option, "-cp", jar, folder+"Losses.java")
+	java := func(options string) func(Place, []string) ([]string, error) {
+		return program("java", "-Xmx128m", "-XX:TieredStopAtLevel=1", "-Doptions="+options, "-cp", jar, folder+"Losses.java")
 	}
 	return []scriptRunner{
-		{"pgjdbc", java("-Dautosave=never")},
-		{"pgjdbc with autosave", java("-Dautosave=always")},
+		{"pgjdbc", java("autosave=never")},
+		// The scripts begin with a statement that gets a name and is then evicted, so that a Close precedes the BEGIN.
+		{"pgjdbc with a small cache", java("prepareThreshold=2&preparedStatementCacheQueries=1")},
+		{"pgjdbc with autosave", java("autosave=always")},
 		{"psycopg 3", program(withPsycopg, folder+"losses.py", "psycopg")},
 		{"psycopg 2", program(withPsycopg2, folder+"losses.py", "psycopg2")},
 		{"node-postgres", program("node", folder+"losses.js")},
@@ -115,7 +117,7 @@ func TestDriversLoseTheirServer(t *testing.T) {
 			for _, database := range databases {
 				for _, loss := range losses {
 					mark := runners[i].name + ", " + database + ", " + loss.name
-					scripts = append(scripts, database+";"+strings.ReplaceAll(loss.steps, "@", mark)+";SELECT 1")
+					scripts = append(scripts, database+";SELECT 3;SELECT 3;SELECT 4;"+strings.ReplaceAll(loss.steps, "@", mark)+";SELECT 1")
 				}
 			}
 			results[i], err = runners[i].run(g.Transaction(), scripts)
@@ -145,7 +147,7 @@ func TestDriversLoseASilentServer(t *testing.T) {
 	l, snare := SnaredLab(t, "18")
 	for _, runner := range runners {
 		snare.Set("'here'")
-		results, err := runner.run(l.Transaction(), []string{"transaction;SELECT 1;BEGIN;SELECT 'here';ROLLBACK;SELECT 1"})
+		results, err := runner.run(l.Transaction(), []string{"transaction;SELECT 3;SELECT 3;SELECT 4;BEGIN;SELECT 'here';ROLLBACK;SELECT 1"})
 		Must(t, err, runner.name)
 		Same(t, runner.name, results[0], "57P01")
 	}

@@ -28,6 +28,12 @@ func TestDriverReads(t *testing.T) {
 		readsOnStandby(t, 30*3+23, "java", "-Xmx128m", "-XX:TieredStopAtLevel=1", "-cp", classPath,
 			"testdata/drivers/reads/HikariReads.java")
 	})
+	t.Run("pgjdbc with a small cache", func(t *testing.T) {
+		t.Parallel()
+		jar, err := fetch.JDBC()
+		Must(t, err)
+		readsOnStandby(t, 100, "java", "-Xmx128m", "-XX:TieredStopAtLevel=1", "-cp", jar, "testdata/drivers/reads/EvictingReads.java")
+	})
 }
 
 // shopReads finds the executions of an application's reads in a server's log; not the further fetches from a portal.

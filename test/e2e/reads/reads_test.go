@@ -156,7 +156,7 @@ func TestFreshReads(t *testing.T) {
 		{"fresh statements", freshStatements}, {"lost transactions", transactionsThatLoseTheirStandby},
 		{"after a reset", readsAfterAReset}, {"two writes", readsInTwoWrites}, {"one snapshot", transactionsWithOneSnapshot},
 		{"SET", readsChosenBySet}, {"SET LOCAL", readsChosenBySetLocal}, {"pinned", countedReadsOfAPinnedClient},
-		{"late statements", countedReadsThatArriveLate},
+		{"late statements", countedReadsThatArriveLate}, {"Close messages", readsAmongCloses},
 	} {
 		t.Run(c.name, func(t *testing.T) { c.test(t, g, standby) })
 	}

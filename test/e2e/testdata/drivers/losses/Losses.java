@@ -26,7 +26,7 @@ public class Losses {
     static String errorsOf(String script) {
         List<String> parts = List.of(script.split(";"));
         String url = "jdbc:postgresql://" + System.getenv("PGHOST") + ":" + System.getenv("PGPORT") + "/" + parts.get(0)
-            + "?autosave=" + System.getProperty("autosave", "never");
+            + "?" + System.getProperty("options");
         List<String> errors = new ArrayList<>();
         try (Connection connection = DriverManager.getConnection(url, System.getenv("PGUSER"), System.getenv("PGPASSWORD"))) {
             for (String step : parts.subList(1, parts.size())) {
