@@ -354,7 +354,7 @@ func (g *generator) ask(c *guess) { g.send(c, g.literal(c)) }
 func (g *generator) forget(c *guess) {
 	name := pick(g, names)
 	delete(c.prepared, name)
-	switch g.IntN(5) {
+	switch g.IntN(7) {
 	case 0:
 		g.command(c, 0, "DEALLOCATE ALL")
 		clear(c.prepared)
@@ -363,9 +363,34 @@ func (g *generator) forget(c *guess) {
 		clear(c.prepared)
 	case 2:
 		g.send(c, Message{Kind: query, SQL: "DEALLOCATE " + name, Name: name})
+	case 3, 4:
+		g.deallocateAmongOthers(c, name)
 	default:
 		g.batch(c, Message{Kind: closeStatement, Name: name})
 	}
+}
+
+// deallocateAmongOthers sends a Query with several statements, some of which fail.
+func (g *generator) deallocateAmongOthers(c *guess, name string) {
+	const fails = "SELECT 1/0"
+	around := pick(g, [][2]string{{"SAVEPOINT d", "RELEASE d"}, {"SELECT 1", "SELECT 2"}, {"", "DEALLOCATE ALL"}, {fails, ""}, {"", fails}})
+	dropped := []string{name}
+	if g.oneIn(3) {
+		dropped = append(dropped, pick(g, names))
+	}
+	sql := around[0] + ";DEALLOCATE " + strings.Join(dropped, ";DEALLOCATE PREPARE ") + ";" + around[1]
+	g.send(c, Message{Kind: query, SQL: sql, Name: strings.Join(dropped, " ")})
+}
+
+// closeInFront puts Close messages in front of a step, with or without a Sync, as versions of pgjdbc do.
+func (g *generator) closeInFront(c *guess, step *Step) {
+	name := pick(g, names)
+	delete(c.prepared, name)
+	closes := []Message{{Kind: closeStatement, Name: name}, {Kind: closePortal, Portal: "old"}}
+	if g.oneIn(2) {
+		closes = append(closes, Message{Kind: syncs})
+	}
+	step.Messages = append(closes, step.Messages...)
 }
 
 // setting is a text that changes a setting or leads it back.
@@ -439,7 +464,11 @@ func (g *generator) begin(c *guess) {
 	if g.oneIn(8) && !g.resetMayTakeSnapshot(c) { // is refused once the block has a snapshot
 		texts = append(texts, "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
 	}
+	first := len(g.script.Steps)
 	g.command(c, effect, texts...)
+	if g.oneIn(4) {
+		g.closeInFront(c, &g.script.Steps[first])
+	}
 	if g.oneIn(5) {
 		g.sendPing(c)
 	}

@@ -3,6 +3,7 @@ package twins
 import (
 	"maps"
 	"slices"
+	"strings"
 )
 
 // ledger is what a session has, as far as its messages and their answers show.
@@ -86,8 +87,10 @@ func (l *ledger) note(step int, m Message, a answer) {
 		maps.DeleteFunc(l.statements, func(name string, _ *prepared) bool { return name != "" })
 	case a.ok && m.Kind == parse:
 		l.statements[m.Name] = &prepared{Message: m, step: step}
-	case a.ok && (m.Kind == closeStatement || m.Kind == query):
+	case a.ok && m.Kind == closeStatement:
 		delete(l.statements, m.Name)
+	case m.Kind == query:
+		l.noteDeallocations(strings.Fields(m.Name), a.tags)
 	}
 	if a.status != 0 {
 		l.status, l.midBatch = a.status, false
@@ -95,5 +98,15 @@ func (l *ledger) note(step int, m Message, a answer) {
 	if a.status == 'I' {
 		l.pending = 0
 		l.transaction = nil
+	}
+}
+
+// noteDeallocations takes the names in a Query's DEALLOCATE statements, and the tags of the statements that have succeeded.
+func (l *ledger) noteDeallocations(dropped, tags []string) {
+	for _, tag := range tags {
+		if tag == "DEALLOCATE" && len(dropped) > 0 {
+			delete(l.statements, dropped[0])
+			dropped = dropped[1:]
+		}
 	}
 }

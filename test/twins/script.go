@@ -93,7 +93,7 @@ const (
 // Message is a message of the protocol.
 type Message struct {
 	Kind   Kind
-	Name   string // of the statement; in a Query the one that it deallocates
+	Name   string // of the statement; in a Query those that it deallocates, in order and with spaces between them
 	Portal string
 	SQL    string
 	Effect Effect   // of SQL
