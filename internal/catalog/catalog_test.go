@@ -136,7 +136,8 @@ func TestGlobalsOfOtherLanguages(t *testing.T) {
 func TestNestedTexts(t *testing.T) {
 	c := small(t, true)
 	for _, piece := range []string{"set_config(", "pg_create_physical_replication_slot(", "FOR EXECUTE ", "EXECUTE format(", "EXECUTE q; ", ", a(", "a.",
-		"EXECUTE (", "CREATE TEMP FUNCTION ", "BEGIN CREATE TEMP FUNCTION ", "BEGIN SET a.", ") .lastval ", "'set_config(' EXECUTE x; ", "pg_temp.", "LOOP DO $a$ "} {
+		"EXECUTE (", "CREATE TEMP FUNCTION ", "BEGIN CREATE TEMP FUNCTION ", "BEGIN SET a.", ") .lastval ", "'set_config(' EXECUTE x; ", "pg_temp.", "LOOP DO $a$ ",
+		"EXECUTE x 'set_config(' || ", "FOR EXECUTE '$1' INTO ", "FOR EXECUTE '$1' USING ", "DECLARE a text := (", "EXECUTE a || b; "} {
 		text := strings.Repeat(piece, 200_000/len(piece))
 		c.Reach([]byte(text))
 		c.Reach([]byte("DO $$BEGIN " + text + "$$"))
@@ -145,13 +146,15 @@ func TestNestedTexts(t *testing.T) {
 
 // The quick look never finds less than the reader, and neither panics.
 func FuzzReach(f *testing.F) {
-	script, err := os.ReadFile("testdata/reach.sql")
-	if err != nil {
-		f.Fatal(err)
-	}
-	for line := range strings.Lines(string(script)) {
-		text, _, _ := strings.Cut(line, "-->")
-		f.Add(text)
+	for _, file := range []string{"testdata/reach.sql", "testdata/dynamic.sql"} {
+		script, err := os.ReadFile(file)
+		if err != nil {
+			f.Fatal(err)
+		}
+		for line := range strings.Lines(string(script)) {
+			text, _, _ := strings.Cut(line, "-->")
+			f.Add(text)
+		}
 	}
 	catalogs := []*Catalog{of(f), small(f, false)}
 	f.Fuzz(func(t *testing.T, text string) {

@@ -8,6 +8,7 @@
 //	snapshot.go            the chunks that a Catalog keeps for the next Read
 //	memory.go              estimates the size of all this, for Options.MaxBytes
 //	reader.go …            reads SQL and PL/pgSQL, clients' texts and functions' bodies alike: what they do, which names they use, and how
+//	dynamic.go             reads the SQL of EXECUTE; builttext.go evaluates its expression, with quoting.go and variables.go
 //	spellings.go           calls that look like columns; plainddl.go has the DDL that leaves a catalog current
 //	purity.go              whether an IMMUTABLE function depends on the session; literals.go does the same for literals
 //	trees.go               the same for what the server keeps parsed: defaults, checks, views, policies, rules, BEGIN ATOMIC

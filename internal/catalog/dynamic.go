@@ -15,46 +15,72 @@ func (r *reader) execute(t sqltext.Token) {
 		r.runsUnreadCode("a prepared statement")
 		return
 	}
-	parts, _ := r.split(t.End, concatenates, []string{"into", "using", "loop"})
-	texts, bounded := r.variable(parts)
-	if !bounded {
-		var text []byte
-		text, bounded = r.join(parts, 0)
-		texts = [][]byte{text}
+	value, rest := r.textAt(t.End)
+	texts, isBounded := [][]byte{value.text}, value.certainty >= bounded
+	if !isBounded {
+		texts, isBounded = r.variable(r.behind(t))
 	}
-	if bounded {
+	if next := rest.Peek(); isBounded && (next.Ends() || rest.Is(next, "into", "using", "loop")) {
 		for _, text := range texts {
-			r.inner(text, false, true)
+			r.inner(r.withParameters(text, rest), false, true)
 		}
 		return
 	}
 	r.runsUnreadCode("dynamic SQL")
-	if r.unbounded {
-		return
+	if !r.unbounded {
+		r.unbounded = true
+		r.fragments()
 	}
-	// Any string of the body may be a part of the text, and what it shows may be more than a question finds.
-	r.unbounded = true
-	l := sqltext.Lex(r.l.Text())
-	for t := l.Next(); t.Class != sqltext.End; t = l.Next() {
-		if t.Class == sqltext.String {
-			r.fragment(l.AppendValue(nil, t))
+}
+
+// fragments reads each string of a body. Any of them may be a part of dynamic SQL, and may show state that no query would find.
+func (r *reader) fragments() {
+	body := source{l: sqltext.Lex(r.l.Text())}
+	l := body.l
+	var last, beforeLast sqltext.Token
+	var format sqltext.Token // the name of the call whose pattern is being read, if any
+	for t := l.Next(); t.Class != sqltext.End; beforeLast, last, t = last, t, l.Next() {
+		switch {
+		case t.Sign == '(' && l.Is(last, "format"):
+			format = last
+		case t.Class == sqltext.String && format.Class != sqltext.End:
+			r.fragment(&body, t, format.Start, beforeLast == format)
+		case t.Class == sqltext.String:
+			r.fragment(&body, t, t.Start, true)
+		case !concatenates(&l, t):
+			format = sqltext.Token{}
 		}
 	}
 }
 
-// fragment reads a string that may be the beginning of a statement, or any other part of one.
-func (r *reader) fragment(text []byte) {
+// fragment reads a string that may be the beginning of a statement, or any other part of one. The name of a setting often comes from
+// outside the string, so settings are read in the whole expression, which begins at the offset start. isFirst says that the value of
+// the expression begins with the string.
+func (r *reader) fragment(body *source, t sqltext.Token, start int, isFirst bool) {
+	text := body.l.AppendValue(nil, t)
 	in := reader{c: r.c, code: r.code, source: source{l: sqltext.Lex(text)}}
 	first := in.l.Next()
-	if in.l.Is(first, "set", "listen", "unlisten") || in.l.Is(first, "load") && in.l.Peek().Class != sqltext.Word {
-		// The rest of the name may follow in another string.
-		text = append(bytes.ReplaceAll(text, []byte("%"), []byte(wildcard)), wildcard...)
-		if in.l.Is(first, "set") && !setsSomething(text) {
-			text = nil // of an UPDATE, or the word alone
+	isSet := in.l.Is(first, "set")
+	whole := text
+	if isSet || bytes.Contains(sqltext.Lower(bytes.Clone(text)), []byte("set_config")) {
+		if value, rest := body.textAt(start); !body.isExhausted() {
+			whole = body.withParameters(value.text, rest)
 		}
-		r.inner(text, false, true)
 	}
-	in.loosely()
+	if isSet || in.l.Is(first, "listen", "unlisten") || in.l.Is(first, "load") && in.l.Peek().Class != sqltext.Word {
+		statement := text
+		if isFirst {
+			statement = whole
+		}
+		// The rest of the name may follow in another string.
+		statement = append(bytes.ReplaceAll(statement, []byte("%"), []byte(wildcard)), wildcard...)
+		if isSet && !setsSomething(statement) {
+			statement = nil // of an UPDATE, or the word alone
+		}
+		r.inner(statement, false, true)
+	}
+	in.looseNames()
+	in.looseSettings(whole)
 	r.Add(in.Reach)
 }
 
@@ -66,19 +92,11 @@ func setsSomething(text []byte) bool {
 	return l.Is(t, "session", "seed") || l.Peek().Sign == '.'
 }
 
-func concatenates(l *sqltext.Lexer, t sqltext.Token) bool {
-	return t.Class == sqltext.Operator && string(l.Bytes(t)) == "||"
-}
-
 // variable returns the texts that an expression may have which is a variable of the outermost block. All its other uses must be plain
-// assignments of bounded texts, or messages.
-func (r *source) variable(parts []span) (texts [][]byte, bounded bool) {
-	if len(parts) != 1 {
-		return nil, false
-	}
-	l := r.within(parts[0])
-	v := l.Next()
-	if v.Class != sqltext.Word || l.Next().Class != sqltext.End {
+// assignments of bounded texts, or messages. l continues with the expression.
+func (r *source) variable(l sqltext.Lexer) (texts [][]byte, isBounded bool) {
+	v, next := l.Next(), l.Next()
+	if v.Class != sqltext.Word || !next.Ends() && !l.Is(next, "into", "using", "loop") || r.isExhausted() {
 		return nil, false
 	}
 	wanted, _ := l.Hash(v)
@@ -104,124 +122,26 @@ func (r *source) variable(parts []span) (texts [][]byte, bounded bool) {
 		if t.Sign == ';' && !begun {
 			continue
 		}
-		value, _ := r.split(t.End, concatenates, nil)
-		text, ok := r.join(value, 0)
-		if !ok || t.Sign != '=' && !l.Is(t, "default") {
+		value, rest := r.textAt(t.End)
+		if value.certainty < bounded || !rest.Next().Ends() || t.Sign != '=' && !l.Is(t, "default") {
 			return nil, false
 		}
-		texts = append(texts, text)
+		texts = append(texts, value.text)
 	}
 	return texts, declared
-}
-
-// join is the text that some expressions make, with wildcards.
-func (r *source) join(parts []span, depth int) (text []byte, bounded bool) {
-	const maxDepth, maxText = 8, 1 << 20
-	for _, part := range parts {
-		piece, ok := r.piece(part, depth+1)
-		if text = append(text, piece...); !ok || depth > maxDepth || len(text) > maxText {
-			return nil, false
-		}
-	}
-	return text, parts != nil
-}
-
-func (r *source) piece(s span, depth int) (text []byte, bounded bool) {
-	l := r.within(s)
-	first := l.Next()
-	if first.Class == sqltext.String {
-		return l.AppendValue(nil, first), endsAsText(&l)
-	}
-	if l.Is(first, "pg_catalog") && l.Next().Sign == '.' {
-		first = l.Next()
-	}
-	open := l.Next()
-	switch {
-	case open.Class == sqltext.End:
-		return []byte(wildcard), l.Is(first, "tg_table_name", "tg_table_schema", "tg_relname")
-	case open.Class == sqltext.Cast && first.IsName():
-		return []byte(wildcard), l.Is(l.Next(), "regclass", "regtype", "regnamespace", "int", "integer", "bigint") && endsAsText(&l)
-	case first.Sign == '(':
-		parts, end := r.split(s.start+first.End, concatenates, nil)
-		if !r.closes(end, s) {
-			return nil, false
-		}
-		return r.join(parts, depth)
-	case open.Sign != '(':
-		return nil, false
-	}
-	args, end := r.split(s.start+open.End, func(_ *sqltext.Lexer, t sqltext.Token) bool { return t.Sign == ',' }, nil)
-	switch {
-	case !r.closes(end, s):
-	case l.Is(first, "quote_ident"):
-		return []byte(wildcard), true
-	case l.Is(first, "quote_literal", "quote_nullable"):
-		return []byte("'" + wildcard + "'"), true
-	case l.Is(first, "format"):
-		return r.format(args, depth)
-	}
-	return nil, false
-}
-
-// endsAsText reports whether no more follows than a cast to text.
-func endsAsText(l *sqltext.Lexer) bool {
-	t := l.Next()
-	return t.Class == sqltext.End || t.Class == sqltext.Cast && l.Is(l.Next(), "text") && l.Next().Class == sqltext.End
-}
-
-// closes reports whether t is a parenthesis that ends s.
-func (r *source) closes(t sqltext.Token, s span) bool {
-	if t.Sign != ')' || t.End > s.end {
-		return false
-	}
-	l := r.within(span{t.End, s.end})
-	return l.Next().Class == sqltext.End
-}
-
-// argument is the text of an argument of format.
-func (r *source) argument(s span, depth int) ([]byte, bool) {
-	parts, _ := r.split(s.start, concatenates, nil)
-	for i, p := range parts { // the split has run on into the next arguments
-		if p.end >= s.end {
-			return r.join(append(parts[:i], span{p.start, s.end}), depth)
-		}
-	}
-	return nil, false
-}
-
-// format is the text of a call of format (manual, "String Functions and Operators").
-func (r *source) format(args []span, depth int) (text []byte, bounded bool) {
-	pattern, bounded := r.argument(args[0], depth)
-	for next := 1; bounded; next++ {
-		before, rest, found := bytes.Cut(pattern, []byte("%"))
-		if text = append(text, before...); !found {
-			return text, true
-		}
-		if digits := len(rest) - len(bytes.TrimLeft(rest, "0123456789")); digits > 0 && digits < 4 && bytes.HasPrefix(rest[digits:], []byte("$")) {
-			next, rest = int(number(rest[:digits])), rest[digits+1:]
-		}
-		switch {
-		case bytes.HasPrefix(rest, []byte("%")):
-			text, next = append(text, '%'), next-1
-		case bytes.HasPrefix(rest, []byte("I")):
-			text = append(text, wildcard...)
-		case bytes.HasPrefix(rest, []byte("L")):
-			text = append(text, "'"+wildcard+"'"...)
-		case bytes.HasPrefix(rest, []byte("s")) && next > 0 && next < len(args):
-			var piece []byte
-			piece, bounded = r.argument(args[next], depth)
-			text = append(text, piece...)
-		default:
-			return nil, false
-		}
-		pattern = rest[1:]
-	}
-	return nil, false
 }
 
 // loosely reads a text whose tokens are not known: any word in it may be any name, in any role. The text is Opaque anyway; this finds
 // what a question and a reset do not cover.
 func (r *reader) loosely() {
+	r.looseNames()
+	if !r.own {
+		r.looseSettings(r.l.Text())
+	}
+}
+
+// looseNames is the part of loosely that takes each word for a name.
+func (r *reader) looseNames() {
 	text := r.l.Text()
 	r.use(name{hash: oddName}, allRoles)
 	if bytes.Contains(text, []byte(`&"`)) { // a name with escapes
@@ -237,7 +157,11 @@ func (r *reader) loosely() {
 		}
 		l := sqltext.Lex(text[start:at])
 		h, ascii := l.Hash(sqltext.Token{Class: sqltext.Word, End: at - start})
-		r.use(name{h, !ascii}, allRoles)
+		as := allRoles
+		if beginsWithWord(text[at:]) { // ENABLE TRIGGER does not call a function named enable.
+			as &^= call.set()
+		}
+		r.use(name{h, !ascii}, as)
 		if start > 0 && text[start-1] == '"' {
 			r.use(name{hash: sqltext.HashOf(string(text[start:at]))}, allRoles)
 		}
@@ -257,12 +181,6 @@ func (r *reader) loosely() {
 			r.does(TakesLocks, "")
 		case w.text == "temp" || w.text == "temporary":
 			r.does(Keeps, "a temporary object")
-		case w.text == "set_config" && !r.own && r.ahead > 16*len(text):
-			r.changes("", false)
-		case w.text == "set_config" && !r.own:
-			call := text[start:min(len(text), start+maxLooseCall)]
-			r.ahead += len(call)
-			r.looseSetConfig(call)
 		case (w.text == "create" || w.text == "alter") && (!r.own || bytes.HasSuffix(bytes.TrimSpace(text[:start]), []byte(";"))):
 			r.use(name{hash: eventName}, define.set())
 			if r.code == nil {
@@ -272,7 +190,37 @@ func (r *reader) loosely() {
 	}
 }
 
+// beginsWithWord reports whether a letter follows the spaces at the beginning of a text.
+func beginsWithWord(text []byte) bool {
+	text = bytes.TrimLeft(text, " ")
+	return len(text) > 0 && text[0]|0x20 >= 'a' && text[0]|0x20 <= 'z'
+}
+
 const maxLooseCall = 1024
+
+// looseSettings reads each call of set_config in a text whose tokens are not known.
+func (r *reader) looseSettings(text []byte) {
+	const function = "set_config"
+	lower := sqltext.Lower(bytes.Clone(text))
+	for end := 0; ; {
+		distance := bytes.Index(lower[end:], []byte(function))
+		if distance < 0 {
+			return
+		}
+		start := end + distance
+		end = start + len(function)
+		beginsWord := start == 0 || !inWord(text[start-1]) || bytes.HasSuffix(text[:start], []byte(wildcard))
+		switch {
+		case !beginsWord, end < len(text) && inWord(text[end]):
+		case r.ahead > 16*len(text):
+			r.changes("", false)
+		default:
+			call := text[start:min(len(text), start+maxLooseCall)]
+			r.ahead += len(call)
+			r.looseSetConfig(call)
+		}
+	}
+}
 
 // looseSetConfig reads a text that begins with set_config.
 func (r *reader) looseSetConfig(text []byte) {

@@ -132,11 +132,12 @@ func TestOnPostgreSQL(t *testing.T) {
 			t.Run("incremental", func(t *testing.T) { checkIncremental(newDatabase(t, node, "incremental")) })
 			t.Run("builtins", func(t *testing.T) { checkBuiltins(t, node) })
 			t.Run("reach", func(t *testing.T) { checkScript(newDatabase(t, node, "reach"), "testdata/reach.sql") })
+			t.Run("dynamic", func(t *testing.T) { checkScript(newDatabase(t, node, "dynamic"), "testdata/dynamic.sql") })
 			t.Run("standby", func(t *testing.T) { checkStandby(t, cluster) })
 			t.Run("choice", func(t *testing.T) { checkChoice(t, cluster) })
 			t.Run("classes", func(t *testing.T) { checkClasses(newDatabase(t, node, "classes")) })
 			for name, check := range map[string]func(*server){"fingerprint": checkFingerprint, "borrowed": checkBorrowed, "bodies": checkBodies,
-				"oids": checkOIDs, "access": checkAccess, "contrib": checkContrib, "lists": checkLists} {
+				"oids": checkOIDs, "access": checkAccess, "contrib": checkContrib, "lists": checkLists, "texts": checkBuiltTexts} {
 				t.Run(name, func(t *testing.T) { check(newDatabase(t, node, name)) })
 			}
 		})

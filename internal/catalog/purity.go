@@ -188,7 +188,7 @@ func (r *reader) withQuery(t sqltext.Token) {
 	for open = l.Next(); l.Is(open, "not", "materialized"); {
 		open = l.Next()
 	}
-	_, end := r.split(open.End, func(*sqltext.Lexer, sqltext.Token) bool { return false }, nil)
+	_, end := r.split(open.End, func(*sqltext.Lexer, sqltext.Token) bool { return false })
 	if open.Sign != '(' || end.Sign != ')' {
 		return
 	}

@@ -64,6 +64,9 @@ type reader struct {
 type source struct {
 	l     sqltext.Lexer
 	ahead int // bytes that were looked at so
+	built int // bytes of dynamic SQL that were built from it
+	// constants is nil until an expression names a variable.
+	constants map[sqltext.Hash]declaredConstant
 }
 
 // statement is what is forgotten at a semicolon.

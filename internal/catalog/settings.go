@@ -111,16 +111,16 @@ func (r *source) within(s span) sqltext.Lexer { return sqltext.Lex(r.l.Text()[s.
 
 // arguments are those of the call whose parenthesis is open; nil if they cannot be told.
 func (r *source) arguments(open sqltext.Token) []span {
-	args, end := r.split(open.End, func(_ *sqltext.Lexer, t sqltext.Token) bool { return t.Sign == ',' }, nil)
+	args, end := r.split(open.End, func(_ *sqltext.Lexer, t sqltext.Token) bool { return t.Sign == ',' })
 	if end.Sign != ')' {
 		return nil
 	}
 	return args
 }
 
-// split cuts the text from an offset on, outside of parentheses, until a statement or parenthesis closes or one of some words comes.
+// split cuts the text from an offset on, outside of parentheses, until a statement or parenthesis closes.
 // Nested calls read the same bytes again, hence the bound: beyond it there are no parts.
-func (r *source) split(from int, cuts func(*sqltext.Lexer, sqltext.Token) bool, until []string) (parts []span, end sqltext.Token) {
+func (r *source) split(from int, cuts func(*sqltext.Lexer, sqltext.Token) bool) (parts []span, end sqltext.Token) {
 	l := r.l
 	l.Seek(from)
 	for depth, at := 0, from; r.ahead < 16*len(l.Text()); {
@@ -129,7 +129,7 @@ func (r *source) split(from int, cuts func(*sqltext.Lexer, sqltext.Token) bool, 
 		switch {
 		case t.Sign == '(', t.Sign == '[':
 			depth++
-		case t.Ends(), depth == 0 && (t.Sign == ')' || l.Is(t, until...)):
+		case t.Ends(), depth == 0 && t.Sign == ')':
 			return append(parts, span{from, t.Start}), t
 		case t.Sign == ')', t.Sign == ']':
 			depth--
@@ -140,10 +140,12 @@ func (r *source) split(from int, cuts func(*sqltext.Lexer, sqltext.Token) bool, 
 	return nil, sqltext.Token{}
 }
 
-// isFalse reports whether an expression is FALSE and nothing else.
+// isFalse reports whether an expression is FALSE and nothing else. Dynamic SQL has it in quotes.
 func (r *source) isFalse(s span) bool {
 	l := r.within(s)
-	return l.Is(l.Next(), "false") && l.Next().Class == sqltext.End
+	t := l.Next()
+	isQuoted := slices.Contains([]string{"'f'", "'false'"}, string(l.Bytes(t)))
+	return (l.Is(t, "false") || isQuoted) && l.Next().Class == sqltext.End
 }
 
 // maxGuesses bounds the names that are taken from one text.

@@ -125,7 +125,7 @@ func (r *reader) create(t sqltext.Token) {
 	case l.Is(t, "extension"):
 		r.runsUnreadCode("an extension's script")
 	case temporary && l.Is(t, "function", "procedure"): // no look will see it: its maker answers for it from now on
-		parts, _ := r.split(t.End, func(*sqltext.Lexer, sqltext.Token) bool { return false }, nil)
+		parts, _ := r.split(t.End, func(*sqltext.Lexer, sqltext.Token) bool { return false })
 		if parts == nil {
 			r.does(Sticks, "SQL that takes too long to analyze")
 			return
