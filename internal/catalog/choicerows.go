@@ -69,7 +69,7 @@ func (g *choiceBuilder) function(r row) {
 	g.uses(n, aType, types...)
 	switch {
 	case f.language == "internal" && f.symbol == "aggregate_dummy": // it has a row of its own
-	case f.volatile:
+	case f.volatile, f.createsState(name):
 		g.note(n, Volatile)
 	case f.language == "internal":
 		g.builtin(n, cmp.Or(g.b.symbols[f.symbol], g.symbols[f.symbol]))

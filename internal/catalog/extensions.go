@@ -28,21 +28,47 @@ var exceptions = map[string]code{
 
 var runsText = code{does: Opaque, why: []string{"runs its argument as SQL"}}
 
-// keepers are extensions that keep state in the server process, and the schemas in which orafce does.
-var keepers = strings.Fields(`hypopg pg_background pg_variables pldbgapi plprofiler session_variable set_user
-	dbms_alert dbms_output dbms_pipe dbms_random dbms_sql plvdate plvsubst utl_file`)
+// stateCreators are the functions in C that create state in the server process, by their extension. A function that only uses or removes
+// such state is not listed, because its caller is pinned already if there is any. Some of these are declared IMMUTABLE.
+var stateCreators = map[string][]string{
+	"hll":    {"hll_set_defaults", "hll_set_max_sparse", "hll_set_output_version"},
+	"hypopg": {"hypopg_create_index", "hypopg_hide_index"},
+	"orafce": {
+		"register",               // dbms_alert
+		"enable", "serveroutput", // dbms_output
+		"pack_message", "receive_message", "unique_session_name", // dbms_pipe
+		"initialize", "seed", // dbms_random
+		"open_cursor",                                                                                             // dbms_sql
+		"set_nls_sort",                                                                                            // oracle
+		"default_holidays", "include_start", "set_nonbizday", "unset_nonbizday", "use_easter", "use_great_friday", // plvdate
+		"setsubst", // plvsubst
+		"fopen",    // utl_file
+	},
+	"pldbgapi":   {"pldbg_attach_to_port", "pldbg_create_listener", "pldbg_oid_debug"},
+	"plprofiler": {"pl_profiler_set_enabled_local", "pl_profiler_set_enabled_pid"},
+	"set_user":   {"set_session_auth", "set_user", "set_user_u"},
+}
+
+// keepers are extensions whose purpose is state in the server process. Any of their functions in C may create it.
+var keepers = strings.Fields(`pg_background pg_variables session_variable`)
+
+// createsState reports whether f, which has this name, is a function in C that leaves state which no query shows.
+func (f *function) createsState(name string) bool {
+	isOfKeeper := !f.immutable && (slices.Contains(keepers, f.extension) || f.symbol == "http_set_curlopt")
+	return f.language == "c" && (isOfKeeper || slices.Contains(stateCreators[f.extension], name))
+}
 
 // compiled is what a function in C does.
-func compiled(f *function) *code {
+func compiled(f *function, name string) *code {
 	known := f.known()
 	if c, found := exceptions[f.symbol]; found && (known || f.extension == "") {
 		return &c
 	}
 	switch {
+	case f.createsState(name):
+		return &code{does: Sticks | Opaque, why: []string{"keeps state in the server process"}}
 	case known, f.immutable:
 		return &code{}
-	case slices.Contains(keepers, f.extension), f.extension == "orafce" && slices.Contains(keepers, f.schema), f.symbol == "http_set_curlopt":
-		return &code{does: Sticks | Opaque, why: []string{"keeps state in the server process"}}
 	}
 	return &code{does: Opaque, why: []string{"written in C"}}
 }

@@ -65,6 +65,34 @@ func checkContrib(s *server) {
 	s.reaches(s.look(nil), "TABLE far --> remote", "INSERT INTO far VALUES (1) --> remote", "TRUNCATE far --> remote", "TABLE t -->")
 }
 
+func TestOnlyFunctionsThatCreateStatePin(t *testing.T) {
+	for _, test := range []struct {
+		extension, schema, function, volatility string
+		pins                                    bool
+	}{
+		{"orafce", "plvdate", "version", "v", false}, // Its name also stands for PostgreSQL's own version().
+		{"orafce", "dbms_random", "random", "v", false},
+		{"orafce", "dbms_random", "seed", "i", true},
+		{"orafce", "dbms_output", "put_line", "v", false},
+		{"orafce", "dbms_output", "enable", "v", true},
+		{"hypopg", "public", "hypopg_reset", "v", false},
+		{"hypopg", "public", "hypopg_create_index", "v", true},
+		{"hll", "public", "hll_set_defaults", "i", true},
+		{"pg_variables", "public", "pgv_set", "v", true},
+		{"pgq", "pgq", "register", "v", false},
+	} {
+		c := readRows(t, Options{ForReads: true}, []string{"N|2200|" + test.schema, "L|13|c", "E|16385|" + test.extension, "M|16384|16385",
+			"P|16384|" + test.function + "|2200|13|" + test.volatility})
+		text := []byte("SELECT " + test.function + "()")
+		if got := c.Reach(text); (got.Does&Sticks != 0) != test.pins {
+			t.Errorf("%s of %s: %v", test.function, test.extension, got)
+		}
+		if test.pins && new(Chooser).Choose(c, text) == Anywhere {
+			t.Errorf("%s of %s may run on a standby", test.function, test.extension)
+		}
+	}
+}
+
 // leavesReadsAlone checks that the installed extensions keep no built-in function or operator from standbys by a namesake, nor some texts.
 func (s *server) leavesReadsAlone(texts ...string) {
 	s.Helper()
@@ -108,7 +136,7 @@ func TestOtherExtensions(t *testing.T) {
 		"vector":    {"SELECT '[1]'::vector(1) <-> '[2]', avg(v), l2_distance(v, v) FROM t -->"},
 		"postgis": {"SELECT ST_AsGeoJSON(ST_Transform(ST_Buffer(g::geometry(Point, 4326), 1), 3857)), ST_Union(g), ST_Area(g), ST_Intersection(g, g)," +
 			" ST_AsMVT(t), ST_Length(g), ST_SetSRID(ST_MakePoint(1, 2), 4326) FROM t WHERE ST_DWithin(g, g, 1) AND ST_Intersects(g, g) AND g && g -->"},
-		"orafce": {"SELECT dbms_output.put_line('a') --> sticks,draws,opaque"},
+		"orafce": {"SELECT dbms_output.enable() --> sticks,draws,opaque", "SELECT dbms_output.put_line(version()), random() --> draws,opaque"},
 	} {
 		if slices.Contains(installed, name) {
 			t.Log("checks", name)

@@ -145,7 +145,7 @@ func (b *builder) function(r row) {
 	}
 	switch f.language {
 	case "c":
-		b.links = append(b.links, link{node: n, code: compiled(f)})
+		b.links = append(b.links, link{node: n, code: compiled(f, name)})
 	case "internal":
 		c := &code{}
 		b.builtin(c, b.symbols[f.symbol], ref{})
