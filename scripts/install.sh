@@ -20,6 +20,7 @@ have_psycopg() { /usr/bin/python3 -c 'import psycopg' 2>/dev/null; }
 have_django() { /usr/bin/python3 -c 'import django, psycopg2' 2>/dev/null; }
 have_php() { php -r 'exit((int) !extension_loaded("pdo_pgsql"));' 2>/dev/null; }
 have_odbc() { compgen -G '/usr/lib/*/odbc/psqlodbcw.so' >/dev/null && /usr/bin/python3 -c 'import pyodbc' 2>/dev/null; }
+have_partman() { [ -e /usr/share/postgresql/15/extension/pg_partman.control ]; }
 have_curl() { command -v curl >/dev/null; }
 have_openssl() { command -v openssl >/dev/null; }
 have_procps() { command -v pgrep >/dev/null; }
@@ -47,6 +48,7 @@ packages_of() {
 	psycopg) echo python3 python3-psycopg ;;
 	django) echo python3-django python3-psycopg2 ;;
 	php) echo php-cli php-pgsql ;;
+	partman) echo postgresql-15-partman ;;
 	odbc) echo odbc-postgresql python3-pyodbc ;;
 	*) echo "$1" ;;
 	esac

@@ -66,7 +66,7 @@ test-tools: postgresql
 # downloaded here too, because a download at idle priority can time out.
 .PHONY: test-all-tools
 test-all-tools:
-	@scripts/install.sh ca-certificates postgresql patchelf git iproute2 iptables gcc pam pam-wrapper psycopg python3-venv openssl set-user java node php django odbc
+	@scripts/install.sh ca-certificates postgresql patchelf git iproute2 iptables gcc pam pam-wrapper psycopg python3-venv openssl set-user java node php django odbc partman
 	@$(MAKE) postgresql ALL_VERSIONS=1
 	@$(GO) mod download
 	@$(GO) -C test/parser mod download
@@ -134,7 +134,7 @@ test-epoll: test-tools test-program ## a part of the end-to-end tests on epoll a
 
 .PHONY: test-drivers
 test-drivers: test-tools test-program ## every driver, JDBC, node-postgres, PDO, ODBC and Django too, against every version
-	@scripts/install.sh java node php django odbc
+	@scripts/install.sh java node php django odbc partman
 	@FENCEPOST_E2E_FULL=1 $(GO_TEST) $(call only,$(DRIVERS)) $(TALLY)
 
 .PHONY: test-random
@@ -143,7 +143,7 @@ test-random: test-tools test-program ## only the tests with generated inputs: si
 
 .PHONY: test-full
 test-full: test-tools test-program ## test-long with the random and repeated tests at length, and each test on every version
-	@scripts/install.sh java node php django odbc
+	@scripts/install.sh java node php django odbc partman
 	@FENCEPOST_E2E_FULL=1 FENCEPOST_WORLD_FULL=1 $(GO_TEST) -timeout 1h -p 1 ./... $(TALLY)
 
 .PHONY: test-parser
