@@ -46,6 +46,7 @@ func shardSettings(s *Fencepost, cfg *config.Config, c *config.Shard) shard.Sett
 	user, password, dbname, _ := cfg.MonitorLogin(c)
 	e, h := election.Defaults(), health.Defaults()
 	e.TTL, e.UnhealthyAfter, e.SystemID = c.EvidenceTTL, c.UnhealthyAfter, c.SystemIdentifier
+	e.LongestClientWait = cfg.LongestQueryWait(c)
 	if c.OnTwoWriters == config.TwoWritersRefuse {
 		e.TwoWriters = election.Refuse
 	}

@@ -9,6 +9,7 @@ import (
 	"fencepost/actors/monitor"
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/health"
+	"fencepost/internal/role"
 )
 
 // elect gives the election an event, and executes what it decides. at is when the event happened: from then on a
@@ -83,7 +84,8 @@ func (a *decider) electionEffect(now, at time.Time, e election.Effect) {
 
 func (a *decider) viewChanged(now time.Time, e election.ViewChanged) {
 	level := zerolog.InfoLevel
-	if e.View.Elected == "" && e.Previous.Elected != "" {
+	hasLostPrimary := e.View.Elected == "" && e.Previous.Elected != ""
+	if hasLostPrimary || e.View.Evidence.Verdict == role.ReadOnly {
 		level = zerolog.WarnLevel
 	}
 	if e.View.Elected != e.Previous.Elected {

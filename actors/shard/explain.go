@@ -133,7 +133,7 @@ func (e explainer) serverHint(rows []election.HostRow) string {
 			"was paused?), or it belongs to a different cluster. " +
 			"If it is the right server, run FORGET " + e.shard + " on the admin console." + forgetWarning
 	case servesReadOnly(rows):
-		return "The shard's only server is read-only by its own settings, and clients are still sent to it. Providers do that when the disk is nearly full."
+		return "The primary is read-only by its own settings, and clients are still sent to it. Providers do that when the disk is nearly full."
 	case slices.ContainsFunc(rows, func(r election.HostRow) bool { return r.Only && r.Last.Verdict == role.InRecovery }):
 		return "The shard's only server is a standby. " + StandbyAdvice
 	case e.monitors.unsupported() != "":

@@ -31,7 +31,7 @@ type View struct {
 	SystemID uint64
 	// NoTimelines: the elected host has none (Aurora); every write checkout needs a fence.
 	NoTimelines bool
-	// ServesReadOnly: the elected host is the shard's only server, and read-only by its own settings.
+	// ServesReadOnly: the elected host is read-only by its own settings, and gets clients all the same.
 	ServesReadOnly bool
 	State          health.State
 	StateWhy       string // what led to State

@@ -163,7 +163,7 @@ func (j *Judge) peerObserved(e PeerObserved) {
 	}
 	switch foreign := j.foreign(o.SystemID); {
 	case r.Host == j.elected:
-		served := o.Verdict == role.ReadOnly && h.last.Verdict == role.ReadOnly // as the shard's only server
+		served := o.Verdict == role.ReadOnly && h.last.Verdict == role.ReadOnly // this member has elected it in spite of that
 		if why := j.against(o, foreign); why != "" && !served && r.At.After(h.last.Asked) {
 			j.doubt(h, fmt.Sprintf("member %s saw that it %s", e.Member, why))
 		}

@@ -65,6 +65,31 @@ func (c *Config) PoolSettings(db *Database, user string) PoolSettings {
 	return s
 }
 
+// LongestQueryWait returns the longest query_wait_timeout that a pool of the shard can have, or 0 if a pool can have no limit.
+func (c *Config) LongestQueryWait(shard *Shard) time.Duration {
+	var waits []time.Duration
+	admitsAnyUser := false
+	for _, db := range c.Databases {
+		if db.Shard == shard.Name {
+			waits = append(waits, c.PoolSettings(db, db.User).QueryWaitTimeout)
+			admitsAnyUser = admitsAnyUser || db.User == ""
+		}
+	}
+	if len(waits) == 0 {
+		return c.Fencepost.QueryWaitTimeout
+	}
+	if admitsAnyUser {
+		for _, u := range c.Users {
+			// A user without a value of its own has that of a database, which is in the list already.
+			waits = append(waits, u.QueryWaitTimeout.Or(waits[0]))
+		}
+	}
+	if slices.Contains(waits, 0) {
+		return 0
+	}
+	return slices.Max(waits)
+}
+
 // ClientLimits returns how many clients a database may have at a time, and how many may be logged in as a user; 0 is no limit.
 func (c *Config) ClientLimits(db *Database, user string) (ofDatabase, ofUser int) {
 	f := &c.Fencepost

@@ -45,7 +45,7 @@ func aboutHosts(s *config.Shard, visits []*visit) string {
 	}
 	// A shard's only server gets clients even if it is read-only (docs/managed.md).
 	if writable == nil && readOnly != nil && len(s.Hosts) > 1 {
-		return fmt.Sprintf("%s is read-only, and no other host was found writable, so writes will wait. "+
+		return fmt.Sprintf("%s is read-only, and no other host was found writable, so writes will wait or fail. "+
 			"Turn default_transaction_read_only off on the primary, also for the user %q", readOnly.host, readOnly.target.User)
 	}
 	if writable == nil {

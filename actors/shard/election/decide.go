@@ -38,8 +38,6 @@ func unfit(m *Machine, h *host) string {
 		return whyWithdrawn
 	case o.Timeline < m.bar():
 		return fmt.Sprintf("its timeline %d is below the shard's floor, %d", o.Timeline, m.bar())
-	case o.Verdict == role.ReadOnly && !m.hosts.only(h):
-		return "it is read-only by its own settings, and not the shard's only server"
 	}
 	return succeeded(m, h)
 }
@@ -111,9 +109,14 @@ func (m *Machine) unseat(why string) {
 
 func (m *Machine) seat(h *host) {
 	o := h.rec.Evidence()
-	why := fmt.Sprintf("%s is writable", h.Host)
-	if o.Verdict == role.ReadOnly {
+	var why string
+	switch {
+	case o.Verdict != role.ReadOnly:
+		why = fmt.Sprintf("%s is writable", h.Host)
+	case m.hosts.only(h):
 		why = fmt.Sprintf("%s, the shard's only server, has been read-only for %v", h.Host, m.cfg.UnhealthyAfter)
+	default:
+		why = fmt.Sprintf("all other hosts are standbys of %s, which has been read-only for %v", h.Host, m.cfg.LongestClientWait)
 	}
 	if !o.NoTimelines {
 		why += fmt.Sprintf(" on timeline %d", o.Timeline)

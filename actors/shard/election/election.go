@@ -23,7 +23,8 @@
 // Connections to one address may end at different servers. The newest one is believed: an answer on an older one that shows
 // another writer, or another server in another role, is no evidence.
 //
-// A shard's only server counts as writable once it has been read-only for unhealthy_after (lone.go).
+// A shard's only server counts as writable once it has been read-only for unhealthy_after. So does a primary whose other hosts are all its
+// standbys, once it has been read-only for query_wait_timeout, unless a switchover is announced (readonly.go).
 //
 // The identifier is what all hosts that answer agree on. While they disagree nobody is elected.
 //
@@ -69,6 +70,8 @@ type Config struct {
 	TwoWriters     TwoWriters
 	OnPromotion    OnPromotion
 	SystemID       uint64 // of the shard's cluster (system_identifier); 0: learnt
+	// LongestClientWait is the longest query_wait_timeout of the shard's pools. Zero means that some clients wait without a limit.
+	LongestClientWait time.Duration
 }
 
 // Defaults are the settings where none are given.
@@ -140,6 +143,8 @@ type Machine struct {
 	// awaitsFleet is set until the other members have been heard. They may know that a server is a copy, so the floor does not rise and
 	// nobody is elected anew before that.
 	awaitsFleet bool
+	// isPaused is Observed.IsPaused of the last answer.
+	isPaused bool
 
 	// Of the step being made.
 	effects []Effect
@@ -217,6 +222,7 @@ func (m *Machine) apply(ev Event) {
 	switch e := ev.(type) {
 	case Observed:
 		m.contest.Lossless = e.Lossless
+		m.isPaused = e.IsPaused
 		m.observed(e.Observation)
 	case Late:
 		m.on(e.Host, "late probe", func(h *host) {

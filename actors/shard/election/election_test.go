@@ -108,7 +108,7 @@ func TestTexts(t *testing.T) {
 		AddressGone{"a"}, AddressBack{"a"}, Hosts{[]HostConfig{{Host: "a"}}}, Forget{Generation: 3}, FloorClaim{Host: "a"}, Configure{}, Tick{}}
 	for _, want := range []string{"observed a writable on timeline 1, system identifier 7 (probe)", "late a", "lost a expected=false", `refused a after-loss=false ""`,
 		"failed a: x", "heard a", "hint a: x", "address gone a", "address back a", "hosts [a auto]", "forget 3",
-		"floor claim a: timeline 0 of system 0, generation 0", "configure {TTL:0s UnhealthyAfter:0s FirstWait:0s TwoWriters:sitting OnPromotion:follow SystemID:0}", "tick"} {
+		"floor claim a: timeline 0 of system 0, generation 0", "configure {TTL:0s UnhealthyAfter:0s FirstWait:0s TwoWriters:sitting OnPromotion:follow SystemID:0 LongestClientWait:0s}", "tick"} {
 		if got := events[0].String(); got != want {
 			t.Errorf("%q instead of %q", got, want)
 		}

@@ -22,6 +22,7 @@ type (
 	Observed struct {
 		Observation role.Observation
 		Lossless    hold.Lossless // as known with this answer
+		IsPaused    bool          // writes wait for an operator's SWITCHOVER
 	}
 	// Late says that a probe has not been answered in time; its answer may still come.
 	Late struct{ Host role.Host }

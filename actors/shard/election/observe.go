@@ -66,7 +66,9 @@ func (m *Machine) observed(o role.Observation) {
 			m.noteWritable(h, o)
 		}
 		notePromotion(m, h, o)
-		if h.noteReadOnly(o); o.Verdict == role.ReadOnly && tolerated(m, h) {
+		h.noteReadOnly(o)
+		// If the host is tolerated no longer, demoteUntolerated says why later in this step.
+		if o.Verdict == role.ReadOnly && (m.hasReadOnlyEvidence(h) || m.tolerates(h, o)) {
 			h.rec.Tolerate(m.now, m.cfg.TTL, o)
 			return
 		}

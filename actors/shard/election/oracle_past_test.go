@@ -7,7 +7,7 @@ import (
 	"fencepost/internal/role"
 )
 
-// What the oracle knows of the rules in succession.go and lone.go.
+// What the oracle knows of the rules in succession.go and readonly.go.
 
 // pastFacts outlast a standstill.
 type pastFacts struct {
@@ -49,11 +49,59 @@ func (o *oracle) recall(f *facts, ob role.Observation) (tolerated bool) {
 	case ob.Verdict == role.InRecovery, ob.Verdict == role.Writable && ob.Source == role.Probe && ob.Asked.After(f.readOnly):
 		f.readOnly = time.Time{}
 	}
-	tolerated = ob.Verdict == role.ReadOnly && o.now.Sub(f.readOnly) >= o.cfg.UnhealthyAfter && o.alone(ob.Host)
+	tolerated = ob.Verdict == role.ReadOnly && (f.readOnlyEvidence(o.view.Floor) != nil || o.tolerates(ob, o.view.Floor))
 	if latest {
 		f.last = ob
 	}
 	return tolerated
+}
+
+// tolerates reports whether a read-only answer counts as writable.
+func (o *oracle) tolerates(ob role.Observation, floor role.Floor) bool {
+	f := o.facts[ob.Host]
+	if f == nil {
+		return false
+	}
+	lasted := o.now.Sub(f.readOnly)
+	if o.alone(ob.Host) {
+		return lasted >= o.cfg.UnhealthyAfter
+	}
+	if o.cfg.LongestClientWait == 0 || lasted < o.cfg.LongestClientWait || ob.Timeline < floor.Timeline {
+		return false
+	}
+	goesOn := !f.newest().IsZero() && !f.demoted(f.newest(), floor.SystemID)
+	if o.isPaused && !goesOn {
+		return false
+	}
+	return !slices.ContainsFunc(o.list, func(c HostConfig) bool {
+		other := o.facts[c.Host]
+		last := other.last
+		if c.Host == ob.Host || last.SameServer(ob) || goesOn && !other.answered && o.waiting() {
+			return false
+		}
+		isStandby := last.Verdict == role.InRecovery && last.SystemID == ob.SystemID && last.Timeline <= ob.Timeline
+		isAway := since(other.failed, last.Asked) || since(other.late, last.Asked)
+		return !isStandby || ob.Asked.Sub(last.Asked) >= o.cfg.UnhealthyAfter || isAway && !goesOn
+	})
+}
+
+// endTolerance counts it against a read-only host that it is tolerated no longer.
+func (o *oracle) endTolerance(floor role.Floor) {
+	for _, f := range o.facts {
+		if p := f.readOnlyEvidence(floor); p != nil && !o.tolerates(*p, floor) {
+			f.negative = append(f.negative, o.now)
+		}
+	}
+}
+
+// readOnlyEvidence returns the latest positive answer if it is a read-only one and still stands, or else nil.
+func (f *facts) readOnlyEvidence(floor role.Floor) *role.Observation {
+	newest := f.newest()
+	i := slices.IndexFunc(f.positive, func(p role.Observation) bool { return p.Asked.Equal(newest) })
+	if i < 0 || f.positive[i].Verdict != role.ReadOnly || f.demoted(newest, floor.SystemID) {
+		return nil
+	}
+	return &f.positive[i]
 }
 
 // alone: every other host has shown the same server, or is a silent address of the same name.
@@ -69,8 +117,7 @@ func (o *oracle) alone(h role.Host) bool {
 func (o *oracle) mayBeOver(h role.Host, p role.Observation) bool {
 	f, last := o.facts[h], o.served.Roster
 	clone := p.Roster.Self != "" && last.Self != "" && !last.Lists(p.Roster.Self) && !p.Roster.Lists(last.Self) && h != o.served.Host
-	return p.Verdict == role.ReadOnly && !o.alone(h) ||
-		f.gone && o.now.Sub(f.left) >= leftFor && o.inherited(h, p) || clone ||
+	return f.gone && o.now.Sub(f.left) >= leftFor && o.inherited(h, p) || clone ||
 		slices.ContainsFunc(f.passed, func(x passing) bool { return x.started.Equal(p.Started) })
 }
 

@@ -26,6 +26,7 @@ type oracle struct {
 	forgot    bool      // in this step
 	ordered   bool      // FORGET was given in this step, whatever it has cleared
 	restarted bool
+	isPaused  bool
 	seat      Seat   // of the other members
 	own       uint64 // of the view before the step
 
@@ -151,6 +152,7 @@ func (o *oracle) took(now time.Time, ev Event) {
 	}
 	switch e := ev.(type) {
 	case Observed:
+		o.isPaused = e.IsPaused
 		o.observed(f(e.Observation.Host), e.Observation)
 	case Late:
 		f(e.Host).late = append(f(e.Host).late, o.now)
@@ -388,6 +390,7 @@ func (o *oracle) holds(m *Machine) error {
 		}
 		return nil
 	}
+	o.endTolerance(v.Floor)
 	if err := o.elected(v, m); err != nil {
 		return err
 	}
@@ -487,8 +490,6 @@ func (o *oracle) elected(v View, m *Machine) error {
 		return fmt.Errorf("%s is elected and demoted", v.Elected)
 	case p.Timeline < v.Floor.Timeline:
 		return fmt.Errorf("%s is elected below the floor", v.Elected)
-	case p.Verdict == role.ReadOnly && !o.alone(v.Elected):
-		return fmt.Errorf("%s is elected, read-only and not alone", v.Elected)
 	case v.Floor.SystemID == 0 && !p.NoTimelines:
 		return fmt.Errorf("%s is elected in an unknown cluster", v.Elected)
 	case anew && o.barred(v.Elected, p):

@@ -60,6 +60,7 @@ func (w *cluster) config() Config {
 	c := Defaults()
 	c.TTL = time.Duration(1+w.rand.IntN(3)) * time.Second
 	c.TwoWriters = TwoWriters(w.rand.IntN(2))
+	c.LongestClientWait = c.TTL - time.Second
 	if w.one(6) && !w.aurora {
 		c.SystemID = 7 + uint64(w.rand.IntN(2))
 	}
@@ -113,6 +114,8 @@ func (w *cluster) change() {
 	case 6:
 		if s.verdict == role.ReadOnly {
 			s.verdict = role.Writable
+		} else if s.verdict == role.Writable {
+			s.verdict = role.ReadOnly
 		}
 	case 7:
 		if w.one(10) && !w.aurora {
@@ -289,6 +292,7 @@ func run(seed uint64, steps int, judged bool) (tr trace, m *Machine, w *cluster,
 // effects; and once the servers settle and are asked, the one that is the primary is elected.
 func TestProperties(t *testing.T) {
 	seen := map[string]int{}
+	readOnlyElections := 0
 	for seed := range uint64(histories) {
 		tr, m, w, check, err := run(seed, 150, true)
 		if err != nil {
@@ -305,6 +309,9 @@ func TestProperties(t *testing.T) {
 		for _, k := range tr {
 			for _, e := range k.effects {
 				seen[fmt.Sprintf("%T", e)]++
+				if v, ok := e.(ViewChanged); ok && strings.Contains(v.Reason, "all other hosts are standbys") {
+					readOnlyElections++
+				}
 			}
 		}
 	}
@@ -313,7 +320,10 @@ func TestProperties(t *testing.T) {
 			t.Errorf("in all histories there were only %d of %s", seen[kind], kind)
 		}
 	}
-	t.Log(seen)
+	if readOnlyElections == 0 {
+		t.Error("no read-only primary was elected beside its standbys")
+	}
+	t.Log(seen, readOnlyElections)
 }
 
 // settles: liveness. The operator says FORGET, one server is the primary, and everybody answers.

@@ -32,6 +32,8 @@ type HostRow struct {
 	Only           bool // the shard has no other server
 	// Tolerated: it counts as writable although it is read-only by its own settings. Reader: it does not, and nothing else speaks against it.
 	Tolerated, Reader bool
+	// WhyNotTolerated says why a Reader is not elected, as a clause that can follow "because". It may be "" until the host's next answer.
+	WhyNotTolerated string
 }
 
 // Hosts are all hosts in the order of the list.
@@ -44,9 +46,10 @@ func (m *Machine) Hosts(now time.Time) []HostRow {
 			Last: last, Evidence: h.rec.Evidence(), Why: h.rec.Why(now, m.cfg.TTL),
 			Objection: cmp.Or(m.objection(h), m.withheld(h).Why), Failure: h.rec.Failure(), Heard: h.rec.Heard(), Foreign: h.foreign, AddressGone: h.gone,
 			Pending: !h.answered, Outranked: h != m.elected && m.seats.bars(now, m.cfg.SeatTTL(), h),
-			Only: m.hosts.only(h), Tolerated: tolerated(m, h), Reader: reader(m, h),
+			Only: m.hosts.only(h), Tolerated: m.tolerates(h, last), Reader: reader(m, h),
 		}
 		row.Withheld = h != m.elected && m.withheld(h).Told != role.NoObjection
+		row.WhyNotTolerated = m.whyOnlyReader(h)
 		if !last.Asked.IsZero() {
 			row.Age = now.Sub(last.Asked)
 		}
@@ -87,6 +90,9 @@ func (m *Machine) Explain(now time.Time) (facts role.Facts) {
 		f.Why = fmt.Sprintf("%s: %s", h.Host, f.Why)
 		f.IsRestated = true
 		facts = append(facts, f)
+		if why := m.whyOnlyReader(h); why != "" {
+			facts = append(facts, role.Fact{Why: fmt.Sprintf("clients are not sent to the read-only primary %s, because %s", h.Host, why)})
+		}
 	}
 	if o, ok := Latest(m.OnFloor()); ok && m.elected == nil && o.Verdict == role.InRecovery {
 		facts = append(facts, role.Fact{At: o.Asked, Why: promotion(o)})

@@ -15,10 +15,10 @@ import (
 // scene is one machine, driven by text. 10 ms pass before every event. Observations were asked for 5 ms before they come
 // unless they say otherwise, and are of system 7.
 //
-//	new hosts=(a,b@name,c:replica,d:any) ttl=3s unhealthy=10s first-wait=1s two-writers=refuse promotion=hold id=7 floor=7/0/2 [unjudged]
+//	new hosts=(a,b@name,c:replica,d:any) ttl=3s unhealthy=10s first-wait=1s client-wait=2m two-writers=refuse promotion=hold id=7 floor=7/0/2 [unjudged]
 //	run                          one event a line, answered by the effects it had, one a line:
 //	  +100ms                     time passes (no event)
-//	  HOST writable TIMELINE | readonly TIMELINE | standby | senseless | aurora | reader   [lists=a,b] [id=7] [asked=50ms ago] [on=N] [fence|login|gossip] [started=N] [senders=N]
+//	  HOST writable TIMELINE | readonly TIMELINE | standby | senseless | aurora | reader   [lists=a,b] [id=7] [asked=50ms ago] [on=N] [fence|login|gossip] [paused] [started=N] [senders=N]
 //	  late HOST   lost HOST   closed HOST   refused HOST [after-loss] [CODE]   failed HOST   heard HOST   hint HOST
 //	  gone HOST   back HOST   hosts HOST[:ROLE]...   forget [GENERATION [ordered=AGO]]   takeover GENERATION   stood still D   kept AGO   seat [HOST TIMELINE TAG [started=N]]   claim HOST TIMELINE [system=N] [generation=N]   configure key=value...   tick
 //	  accept HOST   lacks HOST TIMELINE   objects HOST TIMELINE none|contested|stale|lost|withdrawn   await-fleet   fleet-heard
@@ -70,6 +70,7 @@ func TestScripts(t *testing.T) {
 func configured(w *script.Words, cfg Config) Config {
 	cfg.TTL, cfg.UnhealthyAfter = w.Duration("ttl", cfg.TTL), w.Duration("unhealthy", cfg.UnhealthyAfter)
 	cfg.FirstWait, cfg.SystemID = w.Duration("first-wait", cfg.FirstWait), script.Number(w, "id", cfg.SystemID)
+	cfg.LongestClientWait = w.Duration("client-wait", cfg.LongestClientWait)
 	if policy := w.Text("promotion", ""); policy != "" {
 		cfg.OnPromotion = map[string]OnPromotion{"follow": Follow, "hold": Hold}[policy]
 	}
@@ -239,10 +240,11 @@ func (s *scene) observation(w *script.Words, h role.Host, verdict string, starte
 	if n := script.Number(w, "on", 0); n > 0 { // the connection that was dialled as the N-th
 		o.Dialled = script.Start.Add(time.Duration(n))
 	}
+	isPaused := w.Has("paused")
 	for _, timeline := range w.All() {
 		fmt.Sscan(timeline, &o.Timeline)
 	}
-	return Observed{Observation: o}
+	return Observed{Observation: o, IsPaused: isPaused}
 }
 
 func (s *scene) state() string {
@@ -270,7 +272,7 @@ func (s *scene) state() string {
 		} else {
 			fmt.Fprintf(out, ", %v %v ago", r.Last.Verdict, r.Age)
 		}
-		for _, f := range []struct{ word, text string }{{"why", r.Why}, {"objection", r.Objection}, {"cause", r.Cause.String()}} {
+		for _, f := range []struct{ word, text string }{{"why", r.Why}, {"objection", r.Objection}, {"cause", r.Cause.String()}, {"not tolerated", r.WhyNotTolerated}} {
 			if f.text != "" {
 				fmt.Fprintf(out, "; %s: %s", f.word, f.text)
 			}

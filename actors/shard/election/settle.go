@@ -15,6 +15,7 @@ func (m *Machine) settle() {
 		m.confirmIdentifier()
 		m.noteFleetCluster()
 		m.raise()
+		m.demoteUntolerated()
 		m.sources.rule(m)
 		m.decide()
 		m.sources.limitWait(m)

@@ -229,6 +229,18 @@ func (s *Sources) objection(h *host) string {
 // names reports whether the notice that the election follows has the host as the primary.
 func (s *Sources) names(h *host) bool { return s.ruling != nil && s.ruling.names(h) }
 
+// reportOfChange returns a current report by which the host is not the primary or is about to be replaced, or nil. The election need not
+// follow that report.
+func (s *Sources) reportOfChange(now time.Time, h *host) *report {
+	for _, r := range s.reports {
+		confirmsHost := r.Stance == Names && r.names(h)
+		if r.live(now, s.cfg.TTL) && r.Stance != Abstains && !confirmsHost {
+			return r
+		}
+	}
+	return nil
+}
+
 // WhyPaused says why writes wait at their transaction boundaries, whatever failover_policy says; "" if they do not.
 func (s *Sources) WhyPaused(m *Machine) string {
 	if s.holdsWrites(m) || s.planned && m.elected == nil {
