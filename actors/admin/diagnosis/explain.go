@@ -156,6 +156,8 @@ func (e *explanation) change(settings *survey.Shard) {
 		e.say("A host is elected when it answers as the only writable server of the cluster.")
 	case v.Elected == "":
 		e.say("Fencepost will use a server of this cluster that is writable on timeline %d or later. If two share that timeline, it uses neither.", v.Floor)
+	case v.ServesReadOnly:
+		e.say("%s is read-only, and takes writes again when that ends. A standby that is promoted takes over at once.", v.Elected)
 	default:
 		if !v.NoTimelines {
 			e.say("A promotion: a host of this cluster that is writable on a timeline above %d takes over.", v.Floor)

@@ -152,7 +152,9 @@ func (d shardDiagnosis) detour() *readiness.Detour {
 
 func findLostRoute(d shardDiagnosis) {
 	detour := d.detour()
-	if detour == nil {
+	// A read-only primary that the others already serve answers this member too, and has a finding of its own.
+	hasSamePrimary := d.View.Reader != "" && d.View.Reader == string(d.theirPrimary)
+	if detour == nil || hasSamePrimary {
 		return
 	}
 	writer := detour.Writers[0].Name
@@ -191,11 +193,18 @@ func findReadOnlyPrimary(d shardDiagnosis) {
 func (d shardDiagnosis) readOnlyPrimary(host string) {
 	f := d.add(Outage, "takes no writes, because its primary "+host+" is set to read-only")
 	f.fact("The server runs and is not a standby, but default_transaction_read_only is on.")
+	if why := d.Host(role.Host(host)).WhyNotTolerated; why != "" {
+		f.fact("Clients are not sent to it, because %s.", why)
+	}
+	d.tellDetour(f)
 	if d.View.Hint != "" {
 		d.addHint(f)
 	}
 	f.step("Find out who set it, and why. It may protect a disk that is nearly full, or be part of a switchover. " +
 		"The column sourcefile of pg_settings says where it is set.")
+	if !d.View.ServesReadOnly {
+		f.step("If its disk is full and you need to delete data now, connect to %s directly, and use BEGIN READ WRITE.", host)
+	}
 	f.step("When writes are safe, turn it off there, for example with ALTER SYSTEM RESET default_transaction_read_only; and then SELECT pg_reload_conf(); " +
 		"Writes resume by themselves.")
 	if len(d.Hosts) > 1 {

@@ -50,6 +50,7 @@ var explains = []link{
 	{kinds{"wrong hosts", "lost route"}, kinds{"failure"}, sentElsewhere, false},
 	{kinds{"full pool", "pause", "queue"}, kinds{"failure"}, samePool, false},
 	{kinds{"full pool", "blocked statements"}, anyError, cancelledInPool, false},
+	{kinds{"read-only primary"}, anyError, refusedAsReadOnly, false},
 	{kinds{"draining", "shutdown"}, anyError, toldOfShutdown, false},
 	{kinds{"failover"}, anyError, sameTime, false},
 	{kinds{"repeated outages"}, anyError, sameTime, true},
@@ -85,6 +86,10 @@ func cancelledInPool(cause, symptom *Finding) bool {
 
 func sentElsewhere(cause, symptom *Finding) bool {
 	return symptom.reports(pgerr.PrimaryElsewhere(cause.Shard, ""))
+}
+
+func refusedAsReadOnly(cause, symptom *Finding) bool {
+	return sameShard(cause, symptom) && symptom.example != nil && symptom.example.Code == pgerr.ReadOnlyTransaction
 }
 
 func toldOfShutdown(_, symptom *Finding) bool {

@@ -41,8 +41,13 @@ func hooked(t *testing.T, stateFile bool) (g *Group, dir string) {
 // post gives the webhook a notice, checks the status, and returns the body.
 func post(g *Group, primary string, generation, want int) string {
 	g.T.Helper()
-	request, err := http.NewRequestWithContext(g.T.Context(), http.MethodPost, "http://"+g.Pooler.HTTP+"/sources/main",
-		strings.NewReader(fmt.Sprintf(`{"primary": %q, "generation": %d}`, primary, generation)))
+	return postJSON(g, fmt.Sprintf(`{"primary": %q, "generation": %d}`, primary, generation), want)
+}
+
+// postJSON is post for a notice with any fields.
+func postJSON(g *Group, notice string, want int) string {
+	g.T.Helper()
+	request, err := http.NewRequestWithContext(g.T.Context(), http.MethodPost, "http://"+g.Pooler.HTTP+"/sources/main", strings.NewReader(notice))
 	Must(g.T, err)
 	request.Header.Set("Authorization", "Bearer "+hookSecret)
 	request.Close = true
@@ -51,7 +56,7 @@ func post(g *Group, primary string, generation, want int) string {
 	defer response.Body.Close()
 	body, err := io.ReadAll(response.Body)
 	if err != nil || response.StatusCode != want {
-		g.T.Fatalf("%q in generation %d: %s %s, %v; want %d", primary, generation, response.Status, body, err, want)
+		g.T.Fatalf("%s: %s %s, %v; want %d", notice, response.Status, body, err, want)
 	}
 	return string(body)
 }

@@ -7,11 +7,11 @@ import (
 	. "fencepost/test/e2e"
 )
 
-// A primary that is read-only by its own settings takes no writes and is not the primary until that ends. A new one that is
-// kept read-only for a while, as some cluster managers do, gets the writes when that is over, and not one before.
+// A primary that is read-only by its own settings takes no writes and is not the primary while any client would wait for one.
+// A new one that is kept read-only for a while, as some cluster managers do, gets the writes when that is over, and not one before.
 func TestReadOnlyBySettings(t *testing.T) {
 	t.Parallel()
-	g := NewGroup(t, Front{Standbys: 1})
+	g := NewGroup(t, Front{Standbys: 1, Sections: "[databases.session]\nquery_wait_timeout = '1h'"}) // so that waiting is not given up
 	old, next := g.Nodes[0], g.Nodes[1]
 	g.Writes(old)
 	idle := MustLogin(t, g.Session())
