@@ -61,6 +61,9 @@ func (o *oracle) watchShard(next actor.ReceiverFunc) actor.ReceiverFunc {
 			if m := observation(m); m != nil && m.Asked.After(o.cut) && o.promotion(m) {
 				o.heard[m.SystemID] = max(o.heard[m.SystemID], m.Timeline)
 			}
+			if m := observation(m); m != nil && m.Asked.After(o.cut) {
+				o.readOnly.note(*m)
+			}
 			// This is noted beforehand, because the actor may act on the answer and then panic, so that taken never sees it.
 			if m := observation(m); m != nil && m.SystemID == otherCluster && o.shown[string(m.Host)].SystemID == ourCluster {
 				delete(o.shown, string(m.Host))

@@ -37,6 +37,7 @@ const (
 type incident struct {
 	*process           // by whom
 	on       *server   // that it is about
+	host     string    // the address at which the process has that server
 	peer     *process  // that knew better
 	began    time.Time // of the request
 	since    time.Time // what happened before this is no reason
@@ -91,6 +92,7 @@ var exemptions = []struct {
 			return t.id.ReadOnly && time.Since(t.at) >= i.plan.base.Election.UnhealthyAfter
 		})
 	}},
+	{refusesReadOnly, "The primary stays read-only", func(i incident) bool { return i.oracle.mayServeReadOnly(i.host) }},
 	{heedsItsFleet, "A member is cut off from its fleet", func(i incident) bool {
 		q := i.peer
 		return q.dead.Load() || q.frozen.Load() || q != i.process && (q.island != i.island || i.meeting(q).Add(contact).After(i.since))

@@ -248,6 +248,7 @@ type setup struct {
 	judge      outcome.Judge // nil: the product's
 
 	withHandovers bool // with renamed shards, upgrades and slow disks
+	withFullDisks bool // with primaries that stay read-only for longer than clients wait
 }
 
 // hasWAL reports whether the servers have histories of WAL records.
@@ -259,7 +260,7 @@ func flagged(seed uint64) setup {
 	resolves := *resolveFlag == "on" || *resolveFlag == "" && resolvesByDefault(seed)
 	return setup{seed: seed, fresh: fresh, loops: *loopsFlag, only: *onlyFlag, plain: *plainFlag, noCopies: *noCopiesFlag, listeners: *listenersFlag,
 		withForks: fresh && !*noForksFlag, resolves: resolves, withHolds: resolves && !*noHoldsFlag, withQuorum: !*noQuorumFlag,
-		withHandovers: !*noHandoversFlag}
+		withHandovers: !*noHandoversFlag, withFullDisks: !*noFullDisksFlag}
 }
 
 // flags are those that play the history again.
@@ -294,6 +295,9 @@ func (s setup) flags() string {
 	}
 	if !s.withHandovers {
 		flags += " -no-handovers"
+	}
+	if !s.withFullDisks {
+		flags += " -no-full-disks"
 	}
 	if s.listeners {
 		flags += " -listeners"

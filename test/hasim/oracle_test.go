@@ -27,6 +27,7 @@ import (
 //	a copy                 is not elected beside its old primary under on_promotion = "hold", or after it has lost (copies_test.go)
 //	a stale copy           is not elected unless an operator or a manager has chosen it (stale_test.go)
 //	a followed server      is elected without an operator (followed_test.go)
+//	a read-only primary    is served after query_wait_timeout, and only beside its standbys (readonly_test.go)
 //	the floor              is never below what was taken in, and falls by FORGET alone
 //	a write lease          of a server that is not the primary any more ends
 type oracle struct {
@@ -44,6 +45,7 @@ type oracle struct {
 	wasStandby  map[string]bool             // by the same answers, which a reload does not forget
 	shown       map[string]role.Observation // the last answer of each host with an identifier that the shard's actor was told
 	copies      copies
+	readOnly    readOnlyAnswers
 	replaced    replacedView
 	awaits      bool // the shard has not heard its fleet yet, and so raises no floor
 	open        map[*backend.Backend]*idle
@@ -107,7 +109,7 @@ type held struct {
 type idle struct{ wrong time.Time }
 
 func newOracle(w *process) *oracle {
-	return &oracle{w: w, copies: newCopies(), awaits: w.plan.members > 1, asks: map[askID]*ask{}, gone: map[askID]bool{}, left: map[string]bool{}, leases: map[*backend.Backend]*held{},
+	return &oracle{w: w, copies: newCopies(), readOnly: newReadOnlyAnswers(), awaits: w.plan.members > 1, asks: map[askID]*ask{}, gone: map[askID]bool{}, left: map[string]bool{}, leases: map[*backend.Backend]*held{},
 		against: map[string]time.Time{}, positive: map[hostOf]time.Time{}, known: map[uint64]uint32{}, heard: map[uint64]uint32{}, shown: map[string]role.Observation{},
 		wasStandby: map[string]bool{},
 		hosts:      w.plan.full, elected: map[string]time.Time{}, open: map[*backend.Backend]*idle{}, last: &shard.View{}}
@@ -314,7 +316,7 @@ func (o *oracle) write(a *ask, b *backend.Backend, v *shard.View) {
 	o.w.mu.Lock()
 	s := o.w.logins[b.Login()]
 	o.w.mu.Unlock()
-	if v.ServesReadOnly && !p.InRecovery && p.Timeline >= v.Floor && s != nil && o.w.exempt(refusesReadOnly, incident{on: s}) {
+	if v.ServesReadOnly && !p.InRecovery && p.Timeline >= v.Floor && s != nil && o.w.exempt(refusesReadOnly, incident{on: s, host: host}) {
 		return
 	}
 	if p.InRecovery || p.ReadOnly {
@@ -360,6 +362,7 @@ func (o *oracle) inspect() {
 	}
 	o.holdsForTheDead(v)
 	o.awaitsOperator(v)
+	o.awaitsWritablePrimary(v)
 	for id, a := range o.asks {
 		if !a.told && !a.deadline.IsZero() && now.After(a.deadline.Add(slack)) {
 			a.told = true

@@ -60,7 +60,7 @@ var scenarios = []scenario{
 // draw chooses one of those that the history can have.
 func (w *world) draw(r *rand.Rand) scenario {
 	if w.only != "" {
-		all := slices.Concat(scenarios, stakeScenarios, copyScenarios)
+		all := slices.Concat(scenarios, stakeScenarios, copyScenarios, []scenario{fullDiskScenario})
 		if w.resolves {
 			all = slices.Concat(all, commitScenarios)
 		}
@@ -84,6 +84,8 @@ func (w *world) draw(r *rand.Rand) scenario {
 		}
 	}
 	switch {
+	case w.withFullDisks && w.disks.IntN(15) == 0:
+		return fullDiskScenario
 	case w.withHandovers && w.hands.IntN(6) == 0:
 		return pick(w.hands, handoverScenarios...)
 	case w.confirmsByWAL() && w.stakes.IntN(3) == 0:

@@ -28,6 +28,7 @@ type world struct {
 	chance *rand.Rand // of the WAL; guarded by mu
 	errs   *rand.Rand // of the mistakes that make copies
 	hands  *rand.Rand // of the handovers
+	disks  *rand.Rand // of the full disks
 	plan   plan
 	quiet  bool // no trace
 
@@ -175,6 +176,8 @@ func newWorld(s setup) *world {
 		w.plan.monitorLacksPrivileges = w.errs.IntN(2) == 0
 		w.plan.files = w.plan.files || w.errs.IntN(2) == 0
 	}
+	w.disks = rand.New(rand.NewPCG(s.seed, 18))
+	w.plan.base.Election.LongestClientWait = w.plan.wait
 	w.hands = rand.New(rand.NewPCG(s.seed, 17))
 	if s.withHandovers {
 		w.plan.files = w.plan.files || w.hands.IntN(4) == 0
