@@ -51,6 +51,7 @@ func (a *readOnlyAnswers) note(o role.Observation) {
 		a.last[host] = o
 	}
 	switch {
+	case o.SystemID == otherCluster: // The address leads elsewhere for a while, which says nothing about our server.
 	case o.Verdict == role.ReadOnly && a.since[host].IsZero():
 		a.since[host] = o.Asked
 	case o.Verdict == role.InRecovery, o.Verdict == role.Writable && o.Source == role.Probe && o.Asked.After(a.since[host]):
