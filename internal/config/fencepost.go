@@ -100,7 +100,7 @@ type Fencepost struct {
 	ResolveCommits bool `key:"resolve_commits" default:"false" reload:"yes" compare:"behaviour"`
 
 	// How long a client may wait for a server connection before its query fails. It also limits the wait for a new primary, so
-	// keep it longer than a failover lasts. A primary that has been read-only for this long gets clients again (see
+	// keep it longer than a failover lasts. A primary that has been read-only for this long can get clients again (see
 	// docs/failover.md). "0s" is no limit.
 	QueryWaitTimeout time.Duration `group:"Time limits and server connections" key:"query_wait_timeout" default:"2m" min:"0s" max:"8760h" reload:"yes" compare:"behaviour"`
 	// Send a NOTICE to a client that has waited this long for a server connection. "0s" disables the notice.

@@ -102,10 +102,10 @@ var rules = []rule{
 		told: observing(func(_ *process, o *role.Observation) { o.Ended = 0 })}, // no commit is seen, so none is missed
 	{name: "a hold ends when the standbys have gone over", only: "the standbys go over", seed: 1, copies: true, holds: true, shows: "all standbys follow",
 		told: observing(func(_ *process, o *role.Observation) { o.Receiver, o.LagKnown = 0, false })}, // no standby is seen to stream
-	{name: "a read-only primary is not served while clients would wait", only: "full disk", shows: "it said that it cannot write", plan: func(p *plan) {
+	{name: "a read-only primary is not served while clients would wait", only: "full disk", seed: 1, shows: "it said that it cannot write", plan: func(p *plan) {
 		p.base.Election.LongestClientWait = p.wait / 2
 	}},
-	{name: "a read-only primary is served when clients wait no longer", only: "full disk", shows: "has long been read-only", plan: func(p *plan) {
+	{name: "a read-only primary is served when clients wait no longer", only: "full disk", seed: 2, shows: "has long been read-only", plan: func(p *plan) {
 		p.base.Election.LongestClientWait = 0
 	}},
 	{name: noInheritance, only: "renamed shard", seed: 1, copies: true, shows: "knew of the later timeline"},
