@@ -16,7 +16,20 @@ const crashWarningDelay = 100 * time.Millisecond
 // isUnwarnedAtWork reports whether a client's request is unanswered, and the server has not announced the end of the connection.
 func (b *Backend) isUnwarnedAtWork() bool {
 	servesClient := b.phase == held && b.holding.client != nil
-	return servesClient && b.conversation.Outstanding() > 0 && b.lastCode == "" && !b.terminated
+	isUnwarned := b.lastCode == "" && !b.terminated
+	return servesClient && b.conversation.Outstanding() > 0 && isUnwarned && !b.hidesWarnings()
+}
+
+// hidesWarnings reports whether client_min_messages keeps warnings from the session, so that their absence shows nothing.
+func (b *Backend) hidesWarnings() bool {
+	settings := b.Settings()
+	if b.InPrelude() { // The server keeps the prelude's answers back until it has answered the request.
+		settings = b.prelude.settings
+	}
+	if level, isSet := settings.Value("client_min_messages"); isSet {
+		return level == "error"
+	}
+	return b.login.Origin.HidesWarnings
 }
 
 // endAfterCrashWarnings puts off the end of a closed connection. Until then it behaves as if the close were still on its way.

@@ -37,9 +37,10 @@ var (
 	loginPrologue = ownsql.Prologue + ownsql.CatalogOnly + ` /* fencepost: login */;`
 
 	// sessionPart and sessionCheck read no system catalog.
-	sessionPart = `SET LOCAL role TO DEFAULT;SELECT 'session', ` + loginOID + `, hashtextextended(session_user, 0), ` + state.CurrentRole +
+	sessionPart = `SET LOCAL role TO DEFAULT;SET LOCAL client_min_messages TO DEFAULT;` +
+		`SELECT 'session', ` + loginOID + `, hashtextextended(session_user, 0), ` + state.CurrentRole +
 		`, date_part('epoch', pg_postmaster_start_time())::numeric, current_setting('synchronous_standby_names') <> '',` +
-		` current_setting('default_transaction_isolation');` + ownsql.LoginRole + `;`
+		` current_setting('default_transaction_isolation'), current_setting('client_min_messages');` + ownsql.LoginRole + `;`
 	// The settings session_authorization, role and is_superuser show what was true at the login. Taking a role refreshes the last one.
 	sessionCheck = `SELECT 'holds', session_user = current_setting('session_authorization') AND has_database_privilege(current_database(), 'CONNECT')` +
 		` AND current_setting('is_superuser') = CASE WHEN set_config('role', session_user, true) IS NOT NULL THEN current_setting('is_superuser') END;` +
@@ -110,6 +111,8 @@ type Login struct {
 	Serializable bool
 	// RepeatableRead says that they are REPEATABLE READ by default.
 	RepeatableRead bool
+	// HidesWarnings says that client_min_messages is error by default.
+	HidesWarnings bool
 	// HasConnectionLimit says that the user or the database has a CONNECTION LIMIT.
 	HasConnectionLimit bool
 	// HasFDW says that the database has postgres_fdw, and CanDisconnectFDW that the user can close its remote sessions.
@@ -130,7 +133,7 @@ type Login struct {
 func ReadLogin(rows [][][]byte, trip RoundTrip) (l Login) {
 	for _, row := range rows {
 		switch {
-		case isLoginRow(row, "session", 7):
+		case isLoginRow(row, "session", 8):
 			defaultRole, _ := hex.DecodeString(string(row[3])) // The server has encoded it.
 			l.Identity = LoginIdentity{UserOID: string(row[1]), UserName: string(row[2]), DefaultRole: state.Role(defaultRole), Cluster: string(row[4])}
 			started, _ := strconv.ParseFloat(string(row[4]), 64)
@@ -138,6 +141,7 @@ func ReadLogin(rows [][][]byte, trip RoundTrip) (l Login) {
 			l.StandbysNamed = string(row[5]) == "t"
 			l.Serializable = string(row[6]) == "serializable"
 			l.RepeatableRead = string(row[6]) == "repeatable read"
+			l.HidesWarnings = string(row[7]) == "error"
 		case isLoginRow(row, "cluster", 2):
 			l.Identity.Cluster = string(row[1])
 		case isLoginRow(row, "user", 3):

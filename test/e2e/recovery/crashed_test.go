@@ -43,16 +43,26 @@ func TestRequestThatCrashedItsServerIsNotReplayed(t *testing.T) {
 	t.Parallel()
 	g := NewGroup(t, Front{Standbys: 1, Sections: MoreDatabases("e2e"), Lines: []string{`failover_max_reconnect = "1m"`, `server_login_retry = "100ms"`}})
 	g.SQL("CREATE TABLE t AS SELECT 1 AS n", "CREATE TABLE locked AS TABLE t", "GRANT ALL ON t, locked TO PUBLIC")
+	g.SQL("ALTER ROLE " + AppUser + " SET client_min_messages = error")
 
-	// The read beside the killed one is warned, and is replayed.
-	holder, bystander, c := MustLogin(t, g.Direct()), MustLogin(t, g.Transaction()), MustLogin(t, g.Transaction())
+	// The reads beside the killed one are replayed, also if their sessions hide the server's warning.
+	bystanders := map[string]*Raw{
+		"a warned read":              MustLogin(t, g.Transaction()),
+		"a session without warnings": MustLogin(t, g.Transaction(), "client_min_messages", "error"),
+		"a role without warnings":    MustLogin(t, g.Transaction(), "user", AppUser),
+	}
+	holder, c := MustLogin(t, g.Direct()), MustLogin(t, g.Transaction())
 	holder.Does(t, "BEGIN", "LOCK locked")
-	Must(t, bystander.Send(Query("TABLE locked")))
-	g.Eventually(1, "wait_event_type = 'Lock'")
+	for _, bystander := range bystanders {
+		Must(t, bystander.Send(Query("TABLE locked")))
+	}
+	g.Eventually(len(bystanders), "wait_event_type = 'Lock'")
 	Must(t, c.Send(Query(endlessRead)))
 	killEndlessRead(t, g.Node)
 	hearsOfCrash(t, g, c, "08007")
-	bystander.Hears(t, "the other read", "T D[1] C[SELECT 1] Z[I]")
+	for name, bystander := range bystanders {
+		bystander.Hears(t, name, "T D[1] C[SELECT 1] Z[I]")
+	}
 	c.Asks(t, "TABLE t", "1")
 
 	g.Whole(g.Transaction(), 2) // A busy connection can miss its warning, so the crash gets idle witnesses.
