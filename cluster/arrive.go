@@ -115,6 +115,9 @@ func (f *fleet) nodeSeen(now time.Time, msg *nodeSeen) {
 	f.store.locked(func(t *evidence.Table) { t.Joined(m.Boot) })
 	if fresh {
 		f.cfg.Log.Info().Str("member", m.Member).Stringer("addr", msg.node.addr).Stringer("boot", m.Boot).Str("version", m.Version).Msg("fleet: member joined")
+		if f.link != nil { // It may have missed an announcement, or not know this member at all.
+			f.link.introduce(msg.node.addr)
+		}
 		f.welcome(now, seen)
 		f.journal.obstacles.overcome(msg.node.addr)
 	}
@@ -164,22 +167,6 @@ func (f *fleet) attach(msg *Attach) {
 	}
 	if msg.Operations != nil {
 		f.attached.Operations = msg.Operations
-	}
-}
-
-func (f *fleet) storeMeta() {
-	b := f.meta.encode()
-	f.store.meta.Store(&b)
-}
-
-// announce sends this member's changes to all others.
-func (f *fleet) announce() {
-	f.storeMeta()
-	if f.link != nil {
-		f.link.announce()
-		if m := f.roster.byBoot[f.cfg.Boot]; m != nil {
-			m.setMeta(time.Now(), f.meta)
-		}
 	}
 }
 

@@ -190,6 +190,9 @@ func (h *held) Close() error {
 // streamTimeout is for connecting to a member, and for each read and write.
 const streamTimeout = 2 * time.Second
 
+// gossipInterval is the time between two rounds of gossip.
+const gossipInterval = 100 * time.Millisecond
+
 // list is memberlist's configuration: quicker than its own for a LAN. Nothing is compressed, since digests and numbers do
 // not get shorter by it.
 func (c Config) list() *memberlist.Config {
@@ -201,7 +204,7 @@ func (c Config) list() *memberlist.Config {
 	if c.Advertise.IsValid() {
 		m.AdvertiseAddr, m.AdvertisePort = c.Advertise.Addr().String(), int(c.Advertise.Port())
 	}
-	m.GossipInterval, m.GossipNodes = 100*time.Millisecond, 4
+	m.GossipInterval, m.GossipNodes = gossipInterval, 4
 	m.PushPullInterval = 10 * time.Second
 	m.ProbeInterval, m.ProbeTimeout = 500*time.Millisecond, 250*time.Millisecond
 	// Nobody confirms a suspicion after several members have died at once. With the default of 6, the survivor would wait for 12 s.

@@ -2,6 +2,7 @@
 //
 // memberlist says who is a member and carries packets and streams between them, encrypted. Over that go
 //
+//	metadata     whether a member is stopping, and the like: by gossip, and in a push/pull with each member when it changes or they meet
 //	evidence     packages evidence's records: at once and directly to every member, by gossip, and in every push/pull
 //	the annex    the roll and the standing orders: in every push/pull and goodbye, and in answers to a member with another roll
 //	notes        package quota's demands and claims: directly to each member that has fleet_max_server_connections

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -50,7 +49,8 @@ type link struct {
 
 	// announcing holds a token while UpdateNode runs. A wait for a mutex would stop the clock of a simulation.
 	announcing chan struct{}
-	began      []byte // the metadata at the beginning, or earlier
+	hasNewMeta atomic.Bool // The metadata has changed since UpdateNode last began.
+	began      []byte      // the metadata at the beginning, or earlier
 
 	asked time.Time // when who sent a packet was joined last; see joinSender
 }
@@ -215,19 +215,6 @@ func (l *link) sendOnStream(node *memberlist.Node, message []byte, streams chan 
 	return l.list.SendReliable(node, message)
 }
 
-// announce broadcasts this member's current metadata. One at a time: of two at once, the one that read the older
-// metadata could come out as the later one.
-func (l *link) announce() {
-	l.start(func() {
-		l.announcing <- struct{}{}
-		defer func() { <-l.announcing }()
-		_ = l.list.UpdateNode(time.Second)
-	})
-}
-
-// outdated reports whether the metadata changed after the link began to open.
-func (l *link) outdated() bool { return !bytes.Equal(l.began, *l.store.meta.Load()) }
-
 // lookupPatience is how long a round waits for a lookup, unless JoinWait is longer. A slower one goes on in dns.Default, for the next round.
 const lookupPatience = 5 * time.Second
 
@@ -310,8 +297,9 @@ func lookup(ctx context.Context, cfg *Config, name string) []netip.AddrPort {
 	return addrs
 }
 
-// sayGoodbye uses streams, because a member whose goodbye is lost is missing for an hour. It blocks for leaveTimeout at most.
-func (l *link) sayGoodbye(farewells map[node][]byte) {
+// sayGoodbye uses streams, because a member whose goodbye is lost is missing for an hour. It blocks for leaveTimeout at most,
+// and fails if that was not enough.
+func (l *link) sayGoodbye(farewells map[node][]byte) error {
 	sent := make(chan struct{}, len(farewells))
 	for to, message := range farewells {
 		l.start(func() {
@@ -324,16 +312,22 @@ func (l *link) sayGoodbye(farewells map[node][]byte) {
 		select {
 		case <-sent:
 		case <-limit:
-			return
+			return errors.New("say goodbye: a member did not accept the connection in time")
 		}
 	}
+	return nil
 }
+
+// gossipWait lets memberlist gossip a departure in two rounds. The others then stop probing this member at once.
+const gossipWait = 5 * gossipInterval / 2
 
 // leave says goodbye to the members given and ends the link. It blocks for at most three times leaveTimeout.
 func (l *link) leave(farewells map[node][]byte) error {
 	err := guard.Call(func() error { // The address must be freed in any case.
-		l.sayGoodbye(farewells)
-		return l.list.Leave(leaveTimeout)
+		err := l.sayGoodbye(farewells)
+		// Leave times out if its message is lost, or if the others leave too. That does no harm after the goodbyes.
+		_ = l.list.Leave(gossipWait)
+		return err
 	})
 	l.end()
 	l.log.SetOutput(io.Discard) // gossip under way finds its socket closed

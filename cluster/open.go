@@ -69,7 +69,7 @@ func (f *fleet) opened(now time.Time, msg *opened) {
 			Stringer("boot", f.cfg.Boot).Int("keys", len(f.keys.GetKeys())).Msg("fleet: open")
 		f.rounds.next = now
 		if l.outdated() { // it changed while the address was being bound
-			l.announce()
+			l.announce(f.roster.reached())
 		}
 		f.recount()
 	}
@@ -92,7 +92,7 @@ func (f *fleet) close() {
 	}
 }
 
-// leaveTimeout bounds each step of leaving: the goodbyes, memberlist's own, and the pending sends.
+// leaveTimeout bounds each step of leaving: the goodbyes, and the pending sends.
 const leaveTimeout = time.Second
 
 // leave ends a link behind the actor's back, and says closed.
