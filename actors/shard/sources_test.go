@@ -89,36 +89,54 @@ func TestShardWithASource(t *testing.T) {
 	})
 }
 
-// withSource opens a shard whose source has no actor, so that the test speaks for it.
-func withSource(t *testing.T, hosts ...string) *place {
+// withSources opens a shard whose sources say nothing, so that the test speaks for them. Each has the name of its manager.
+func withSources(t *testing.T, managers ...string) *place {
 	t.Helper()
-	s := settings(hosts...)
-	s.Sources, s.SourceTTL = []config.Source{{URL: "manager", Manager: config.Webhook}}, 30*time.Second
+	s := settings(hostA, hostB)
+	s.SourceTTL = 30 * time.Second
+	for _, manager := range managers {
+		s.Sources = append(s.Sources, config.Source{URL: manager, Manager: manager})
+	}
 	p := newPlace(t, s)
+	p.cfg.Source = func(source.Config) *actor.Props { return actor.PropsFromFunc(func(actor.Context) {}) }
 	p.open()
 	p.probed(primary(hostA, 1), standby(hostB))
 	return p
 }
 
-func TestAnnouncementHoldsWritesForFourSeconds(t *testing.T) {
+func TestHowLongAnAnnouncementHoldsWrites(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		p := withSource(t, hostA, hostB)
-		beat := func() { p.probed(primary(hostA, 1), standby(hostB)) }
-		p.send(&source.Named{Source: "manager", Notice: election.Notice{Stance: election.Leaving, Leader: election.Server{Name: hostA}}})
-		p.run(3*time.Second, beat)
-		p.wantElected("")
-		p.run(time.Second, beat)
-		p.wantElected(hostA)
-		p.close()
-	})
+	for _, c := range []struct {
+		managers []string
+		holds    time.Duration
+	}{
+		{[]string{config.Patroni}, 4 * time.Second},
+		{[]string{config.Webhook}, 30 * time.Second},
+		{[]string{config.Webhook, config.Patroni}, 30 * time.Second},
+		{[]string{config.Patroni, config.Webhook}, 30 * time.Second},
+	} {
+		t.Run(strings.Join(c.managers, " and "), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p := withSources(t, c.managers...)
+				defer p.close()
+				beat := func() { p.probed(primary(hostA, 1), standby(hostB)) }
+				for _, manager := range c.managers {
+					p.send(&source.Named{Source: manager, Notice: election.Notice{Stance: election.Leaving, Leader: election.Server{Name: hostA}}})
+				}
+				p.run(c.holds-time.Second, beat)
+				p.wantElected("")
+				p.run(time.Second, beat)
+				p.wantElected(hostA)
+			})
+		})
+	}
 }
 
 func TestWarningsOfASourceAreLoggedOnce(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		p := withSource(t, hostA, hostB)
-		answer := &source.Named{Source: "manager", Notice: election.Notice{Stance: election.Names, Leader: election.Server{Name: hostA}}, Advice: "some advice"}
+		p := withSources(t, config.Webhook)
+		answer := &source.Named{Source: config.Webhook, Notice: election.Notice{Stance: election.Names, Leader: election.Server{Name: hostA}}, Advice: "some advice"}
 		for _, name := range []string{hostA, hostB, hostC} {
 			answer.Members = append(answer.Members, source.Member{Server: election.Server{Name: name}})
 		}

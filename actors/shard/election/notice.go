@@ -145,7 +145,7 @@ func (r *report) replace(m *Machine, ttl time.Duration, n Notice) (changed bool)
 			r.floor, r.sitting = m.bar(), m.last
 			r.undated = r.Trails && (!live || r.Stance == Abstains && r.undated)
 		}
-		if r.Pushes || !sequel || n.Stance != Leaving { // Another successor does not make it another switchover.
+		if !sequel || n.Stance != Leaving { // Another successor does not make it another switchover.
 			r.wait = wait{}
 		}
 		r.vacated, r.started = live && r.Stance == Vacant, time.Time{}
@@ -218,6 +218,13 @@ func (r *report) outranks(o *report) bool {
 		return r.Lock
 	}
 	return r.Generation > o.Generation
+}
+
+// holdsLonger reports whether this notice is followed instead of an earlier source's that agrees with it. An announcement comes first,
+// and among those the webhook's, whose wait longestWait does not end.
+func (r *report) holdsLonger(earlier *report) bool {
+	isWebhooksAnnouncement := earlier.Stance == Leaving && earlier.Pushes
+	return r.Stance == Leaving && !isWebhooksAnnouncement
 }
 
 // agrees reports whether two notices leave the same hosts to the election.

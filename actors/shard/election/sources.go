@@ -22,7 +22,7 @@ type SourceConfig struct {
 //	a notice  --the servers have nothing against it, and the other sources agree--> rules: every other host has an objection
 //	          --its leader is unknown, foreign or below the floor; the floor has risen since; sources disagree--> doubt and probes only
 //	          --TTL without an answer--> gone
-//	a switchover is announced --> writes wait --longestWait is over, and the server is proven writable--> writes go on until it stops
+//	a manager announces a switchover --> writes wait --longestWait is over, and the server is proven writable--> writes go on until it stops
 //	calm      --the ruling keeps writes from a host that could take them--> dispute
 //	dispute   --it still does, or again, TTL after the dispute began--> overruled: doubt and probes only
 //	dispute, overruled --TTL without that, or the named host is writable on a new floor--> calm
@@ -170,7 +170,7 @@ func (s *Sources) choose(m *Machine) (chosen *report) {
 	for _, r := range count {
 		if i := slices.IndexFunc(count, func(o *report) bool { return !r.agrees(m, o) }); i >= 0 {
 			r.ignored = count[i].says()
-		} else if !s.cfg.Hint && (chosen == nil || r.Stance == Leaving) {
+		} else if !s.cfg.Hint && (chosen == nil || r.holdsLonger(chosen)) {
 			chosen = r
 		}
 	}

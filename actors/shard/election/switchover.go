@@ -7,7 +7,7 @@ import (
 	"fencepost/internal/role"
 )
 
-// longestWait is how long an announced switchover keeps writes from a server that takes them (decision 0025). Patroni and
+// longestWait is how long a manager's announcement keeps writes from a server that takes them (decision 0025). Patroni and
 // CloudNativePG first run a checkpoint, which can take minutes. The manual promises 4 s, which includes serving the waiting clients.
 const longestWait = 3500 * time.Millisecond
 
@@ -32,9 +32,10 @@ func (s *Sources) leaves(m *Machine) bool {
 func (s *Sources) holdsWrites(m *Machine) bool { return s.leaves(m) && !s.ruling.wait.isOver }
 
 // limitWait ends a wait that has lasted too long. It runs after a host is elected. Writes keep waiting while that host is in doubt,
-// because it may have stopped without refusing a connection.
+// because it may have stopped without refusing a connection. Only source_ttl limits the webhook's wait: a script chooses its own moment,
+// and may promote another server while this one still runs.
 func (s *Sources) limitWait(m *Machine) {
-	if !s.leaves(m) {
+	if !s.leaves(m) || s.ruling.Pushes {
 		return
 	}
 	w := &s.ruling.wait

@@ -69,9 +69,6 @@ func (s *Sources) recall(m *Machine) {
 	if n.Generation <= r.Generation && !wasPostedAgain {
 		return
 	}
-	if !wasPostedAgain {
-		r.wait = wait{}
-	}
 	r.Notice = NoticeOf(n, m.now)
 	r.heard = r.Asked
 	r.floor = m.bar()
