@@ -79,7 +79,8 @@ func sectionKey(section, name string) string {
 func IsLocal(key string) bool {
 	section, name, setting := splitKey(key)
 	comparison := config.ComparisonOf(section, setting)
-	if comparison == "" || name == "" && section != "fencepost" { // The key names a whole section, or a setting of a later version.
+	isSentHere := comparison != "" && comparison != config.CompareNone
+	if !isSentHere || name == "" && section != "fencepost" { // The key names a whole section, or a setting of a later version.
 		return section == "fencepost" || section == Users
 	}
 	return comparison == config.CompareLocal

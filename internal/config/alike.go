@@ -8,22 +8,27 @@ import (
 	"strings"
 )
 
-// Comparison says what it means if the members of a fleet differ in a setting. It is the tag "compare" of the setting's field.
-// The values of such fields travel to the other members, so secrets, SQL and other free text must not have the tag.
+// Comparison says what it means if the members of a fleet differ in a setting. It is the tag "compare", which every setting has.
+// Compared values travel to the other members and are shown without a login. So secrets, SQL and other free text must have
+// ComparePresence or CompareNone.
 type Comparison string
 
 // The values of the tag "compare".
 const (
 	CompareData      Comparison = "data"      // The members can disagree about where writes go.
 	CompareBehaviour Comparison = "behaviour" // Clients are treated differently.
-	CompareLocal     Comparison = "local"     // They may differ on purpose. It is sent only because version 0.5 reads it.
+	ComparePresence  Comparison = "presence"  // Like CompareBehaviour, but only whether the setting is empty travels.
+	CompareNone      Comparison = "none"      // It may differ on purpose, or is secret. It is not sent.
+	// CompareLocal is CompareNone for a setting that is still sent, because version 0.5 reads it. Give it to no further setting: a
+	// released member would report that setting's differences.
+	CompareLocal Comparison = "local"
 )
 
 var comparedSections = map[string][]setting{
 	"fencepost": fencepostSettings, "fleet": fleetSettings, "shards": shardSettings, "databases": databaseSettings, "users": userSettings,
 }
 
-// ComparisonOf returns the tag of a setting, such as "pool_mode" in "databases". It is empty if the setting is unknown or has none.
+// ComparisonOf returns the tag of a setting, such as "pool_mode" in "databases". It is empty if the setting is unknown.
 func ComparisonOf(section, key string) Comparison {
 	for _, s := range comparedSections[section] {
 		if s.key == key {
@@ -46,10 +51,14 @@ func (c *Config) Alike() map[string]string {
 	add := func(prefix string, section any, settings []setting) {
 		omitsUnset := strings.HasPrefix(prefix, "users.") && prefix != "users."
 		for _, s := range settings {
-			if s.compare == "" {
+			if s.compare == CompareNone {
 				continue
 			}
-			if text := formatValue(reflect.ValueOf(section).Elem().Field(s.index).Interface()); text != "" || !omitsUnset {
+			text := formatValue(reflect.ValueOf(section).Elem().Field(s.index).Interface())
+			if s.compare == ComparePresence && text != "" {
+				text = "set"
+			}
+			if text != "" || !omitsUnset {
 				all[prefix+"."+s.key] = text
 			}
 		}
@@ -70,6 +79,7 @@ func (c *Config) Alike() map[string]string {
 	for name, db := range c.Databases {
 		add("databases."+name, db, databaseSettings)
 		all["databases."+name+".dbname"] = cmp.Or(db.DBName, name)
+		all["databases."+name+".pin"] = string(cmp.Or(db.Pin, PinAllow))
 		all["databases."+name+".pool_size"] = formatValue(db.PoolSize.Or(c.Fencepost.DefaultPoolSize))
 	}
 	for name, user := range c.Users {

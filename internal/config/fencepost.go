@@ -11,9 +11,9 @@ type Fencepost struct {
 	// name stands for all of its addresses. With "", clients can use only the Unix socket. An address that cannot be used at the
 	// start is skipped with a warning, if another one works. To listen on a virtual IP that the machine gets later, use "*" or set
 	// the sysctl net.ipv4.ip_nonlocal_bind.
-	ListenAddr string `group:"Listening and process" key:"listen_addr" default:"127.0.0.1" reload:"restart"`
+	ListenAddr string `group:"Listening and process" key:"listen_addr" default:"127.0.0.1" reload:"restart" compare:"none"`
 	// Port of the TCP listeners; also part of the Unix socket's name.
-	ListenPort int `key:"listen_port" default:"6432" min:"1" max:"65535" reload:"restart"`
+	ListenPort int `key:"listen_port" default:"6432" min:"1" max:"65535" reload:"restart" compare:"none"`
 	// Length of the kernel's queue of connections that have not been accepted yet. Raise it if many clients connect at the same
 	// moment. The kernel caps it at net.core.somaxconn.
 	ListenBacklog int `key:"listen_backlog" default:"4096" min:"1" max:"65535" unit:"connections" reload:"restart" compare:"local"`
@@ -24,21 +24,21 @@ type Fencepost struct {
 	ProxyProtocolNetworks []string `key:"proxy_protocol_networks" default:"" reload:"yes" compare:"local"`
 	// Directory of the Unix socket .s.PGSQL.<listen_port>. "" disables the socket. A name that starts with @ is in Linux's
 	// abstract namespace.
-	UnixSocketDir string `key:"unix_socket_dir" default:"/tmp" reload:"restart"`
+	UnixSocketDir string `key:"unix_socket_dir" default:"/tmp" reload:"restart" compare:"none"`
 	// Permissions of the Unix socket, in octal. Not used in the abstract namespace.
 	UnixSocketMode fs.FileMode `key:"unix_socket_mode" default:"0777" max:"0777" reload:"restart" compare:"local"`
 	// Let several processes listen on the same port, so that a new process can accept clients while the old one shuts down. It
 	// also applies to admin_http.
 	SoReuseport bool `key:"so_reuseport" default:"false" reload:"restart" compare:"local"`
 	// File to write the process ID to. "" writes no file.
-	Pidfile string `key:"pidfile" default:"" reload:"restart"`
+	Pidfile string `key:"pidfile" default:"" reload:"restart" compare:"none"`
 	// System user to switch to when Fencepost is started as root. With "", the user does not change. Keys, certificates and
 	// password files are read first, so they may belong to root. A change to a file that this user cannot read needs a restart.
-	User string `key:"user" default:"" reload:"restart"`
+	User string `key:"user" default:"" reload:"restart" compare:"none"`
 	// Number that identifies this process among several behind one load balancer. It is part of each cancel key, so that the
 	// other processes can forward a cancel request to this one. With 0, a member of a fleet chooses its own number, and any other
 	// process has no peers.
-	PeerID int `key:"peer_id" default:"0" min:"0" max:"16383" reload:"restart"`
+	PeerID int `key:"peer_id" default:"0" min:"0" max:"16383" reload:"restart" compare:"none"`
 	// Number of event loops, the threads that serve connections. Raise it when the process keeps one core busy. "auto" starts
 	// one for each available core, at most 8. All loops share each pool's connections.
 	EventLoops int `key:"event_loops" default:"1" min:"1" max:"256" reload:"restart" compare:"local"`
@@ -85,7 +85,7 @@ type Fencepost struct {
 	FailoverMaxRequest int `key:"failover_max_request" default:"16384" min:"0" max:"1048576" unit:"bytes" reload:"yes" compare:"local"`
 	// Functions that you declare safe to run twice, as schema.name. A read that calls one of your own SQL or PL/pgSQL functions,
 	// or a volatile function, is replayed only if the function is listed here.
-	FailoverReplayFunctions []string `key:"failover_replay_functions" example:"pg_catalog.random,public.price_of" reload:"yes"`
+	FailoverReplayFunctions []string `key:"failover_replay_functions" example:"pg_catalog.random,public.price_of" reload:"yes" compare:"behaviour"`
 	// Track settings and prepared statements in session mode too, so that a session can continue on another server connection. A
 	// change applies to clients that log in afterwards.
 	FailoverReplaySessionState bool `key:"failover_replay_session_state" default:"false" reload:"yes" compare:"behaviour"`
@@ -117,7 +117,7 @@ type Fencepost struct {
 	// "0s" closes each connection after its first use.
 	ServerLifetime time.Duration `key:"server_lifetime" default:"1h" min:"0s" max:"8760h" reload:"yes" compare:"local"`
 	// SQL that cleans up a server connection after a client in session mode disconnects. "" runs nothing.
-	ServerResetQuery string `key:"server_reset_query" default:"DISCARD ALL" reload:"yes"`
+	ServerResetQuery string `key:"server_reset_query" default:"DISCARD ALL" reload:"yes" compare:"presence"`
 	// Maximum number of prepared statements on each server connection, in transaction and statement mode. The least recently
 	// used one is closed to make room. Raise it if the application regularly uses more distinct statements. With 0, a named
 	// statement lasts only until its transaction ends.
@@ -187,7 +187,7 @@ type Fencepost struct {
 	// inside the options parameter, except tracked parameters (see track_extra_parameters). To ignore a tracked parameter, list
 	// it exactly as the client spells it: libpq sends timezone, and JDBC sends TimeZone. That works only with a pgbouncer.ini or
 	// like_pgbouncer.
-	IgnoreStartupParameters []string `group:"Startup parameters" key:"ignore_startup_parameters" default:"" reload:"yes" compare:"local"`
+	IgnoreStartupParameters []string `group:"Startup parameters" key:"ignore_startup_parameters" default:"" reload:"yes" compare:"behaviour"`
 	// Additional parameters whose changes are reported to clients in ParameterStatus messages, if the server reports them.
 	// client_encoding, DateStyle, TimeZone, standard_conforming_strings and application_name are always tracked.
 	TrackExtraParameters []string `key:"track_extra_parameters" default:"IntervalStyle" reload:"restart" compare:"local"`
@@ -201,46 +201,46 @@ type Fencepost struct {
 	// File of additional users, in the format of PgBouncer's userlist.txt: "name" "secret" on each line. During a password
 	// change, add the old secret as a third field. Fencepost reloads this file, auth_hba_file and auth_ident_file when they
 	// change, unless they contain an error. Paths are relative to the settings file.
-	AuthFile string `key:"auth_file" default:"" reload:"yes"`
+	AuthFile string `key:"auth_file" default:"" reload:"yes" compare:"none"`
 	// Accept a third field in plain text in auth_file as the user's old password. It is off when Fencepost runs a pgbouncer.ini,
 	// because PgBouncer ignores that field, so it may be a remark. An md5 hash or a SCRAM verifier there is always accepted.
 	AuthFileOldPasswords bool `key:"auth_file_old_passwords" default:"true" reload:"yes" compare:"local"`
 	// File in the format of pg_hba.conf that says who may log in, from where and by which method. It is used with auth_type
 	// "hba".
-	AuthHBAFile string `key:"auth_hba_file" default:"" reload:"yes"`
+	AuthHBAFile string `key:"auth_hba_file" default:"" reload:"yes" compare:"none"`
 	// File of user name maps in the format of pg_ident.conf, for rules with map=.
-	AuthIdentFile string `key:"auth_ident_file" default:"" reload:"yes"`
+	AuthIdentFile string `key:"auth_ident_file" default:"" reload:"yes" compare:"none"`
 	// LDAP server and search options for auth_type "ldap", written as in pg_hba.conf.
-	AuthLDAPOptions string `key:"auth_ldap_options" default:"" reload:"yes"`
+	AuthLDAPOptions string `key:"auth_ldap_options" default:"" reload:"yes" compare:"none"`
 	// PostgreSQL user that runs auth_query to look up unlisted users. Set it to avoid copying every password into Fencepost. Its
 	// own password is read from [users]. "" disables lookups.
-	AuthUser string `key:"auth_user" default:"" reload:"yes"`
+	AuthUser string `key:"auth_user" default:"" reload:"yes" compare:"behaviour"`
 	// Query that looks up the user named in $1. It must return one row with the name and the secret, as in pg_authid, or no row.
 	// Change it to call a SECURITY DEFINER function if auth_user may not read pg_authid. Name the schema of every function, table,
 	// type and operator, or the owner of a database can change the result. See docs/logins.md.
-	AuthQuery string `key:"auth_query" default:"SELECT rolname, CASE WHEN rolvaliduntil OPERATOR(pg_catalog.<) pg_catalog.now() THEN NULL ELSE rolpassword END FROM pg_catalog.pg_authid WHERE rolname OPERATOR(pg_catalog.=) $1 AND rolcanlogin" reload:"yes"`
+	AuthQuery string `key:"auth_query" default:"SELECT rolname, CASE WHEN rolvaliduntil OPERATOR(pg_catalog.<) pg_catalog.now() THEN NULL ELSE rolpassword END FROM pg_catalog.pg_authid WHERE rolname OPERATOR(pg_catalog.=) $1 AND rolcanlogin" reload:"yes" compare:"none"`
 	// Database (a [databases.NAME] section) in which auth_query runs. With "", it runs in the database that the client connects
 	// to.
-	AuthDBName string `key:"auth_dbname" default:"" reload:"yes"`
+	AuthDBName string `key:"auth_dbname" default:"" reload:"yes" compare:"behaviour"`
 	// SCRAM iteration count for users whose password is listed in plain text. A verifier contains its own count. With auth_query,
 	// set this to the server's value, so that clients cannot tell which users exist. SCRAM sends the count to the client before
 	// authentication. For an unknown user, Fencepost sends the count of a real user, or this setting if it has not looked up any
 	// user yet. A count that differs from the server's would reveal that the user does not exist.
 	SCRAMIterations int `key:"scram_iterations" default:"4096" min:"1" max:"10000000" unit:"iterations" reload:"yes" compare:"local"`
 	// Users who may use every command of the console (databases fencepost and pgbouncer).
-	AdminUsers []string `key:"admin_users" default:"" reload:"yes"`
+	AdminUsers []string `key:"admin_users" default:"" reload:"yes" compare:"none"`
 	// Users who may use the console's SHOW commands.
-	StatsUsers []string `key:"stats_users" default:"" reload:"yes"`
+	StatsUsers []string `key:"stats_users" default:"" reload:"yes" compare:"none"`
 	// Address (host:port) of the HTTP server for the status page, metrics and health checks. If TLS is enabled for clients, it
 	// also accepts HTTPS, with the same certificate. "" disables the server.
-	AdminHTTP string `key:"admin_http" default:"127.0.0.1:6433" reload:"restart"`
+	AdminHTTP string `key:"admin_http" default:"127.0.0.1:6433" reload:"restart" compare:"none"`
 	// Period over which SHOW STATS computes its averages.
 	StatsPeriod time.Duration `key:"stats_period" default:"1m" min:"1s" max:"8760h" reload:"yes" compare:"local"`
 
 	// Password for admin_http, accepted with any user name. /healthz, /readyz and the webhook for cluster managers
 	// (docs/managers.md) do not ask for it. If neither this nor admin_http_cert is set, anyone who can reach the address can
 	// read the pages and metrics.
-	AdminHTTPPassword Secret `group:"Monitoring" key:"admin_http_password" example:"file:/etc/fencepost/http" reload:"yes"`
+	AdminHTTPPassword Secret `group:"Monitoring" key:"admin_http_password" example:"file:/etc/fencepost/http" reload:"yes" compare:"none"`
 	// Require a client certificate on admin_http. It must be signed by a CA in client_tls_ca_file, and its common name must be
 	// in admin_users or stats_users. If admin_http_password is also set, either one is enough.
 	AdminHTTPCert bool `key:"admin_http_cert" default:"false" reload:"yes" compare:"local"`
@@ -251,7 +251,7 @@ type Fencepost struct {
 	// and comments are counted together. SHOW HOLDERS works without it.
 	TrackQueries bool `key:"track_queries" default:"true" reload:"yes" compare:"local"`
 	// URL to send OpenTelemetry traces to (OTLP over HTTP), such as "http://localhost:4318/v1/traces". "" disables tracing.
-	TraceEndpoint string `key:"trace_endpoint" default:"" reload:"restart"`
+	TraceEndpoint string `key:"trace_endpoint" default:"" reload:"restart" compare:"none"`
 	// Record a trace span for a request that waits at least this long for a server connection.
 	TraceWait time.Duration `key:"trace_wait" default:"100ms" min:"1ms" max:"1h" reload:"restart" compare:"local"`
 
@@ -276,18 +276,18 @@ type Fencepost struct {
 	DrainTimeout time.Duration `key:"drain_timeout" default:"0s" min:"0s" max:"8760h" reload:"yes" compare:"local"`
 
 	// Lowest level that is logged: "debug", "info", "warn" or "error". "debug" writes three lines for every transaction.
-	LogLevel LogLevel `group:"Logging" key:"log_level" default:"info" reload:"yes"`
+	LogLevel LogLevel `group:"Logging" key:"log_level" default:"info" reload:"yes" compare:"none"`
 	// File to append the log to. SIGHUP reopens it, for log rotation. With "", Fencepost logs to standard error.
-	Logfile string `key:"logfile" default:"" reload:"restart"`
+	Logfile string `key:"logfile" default:"" reload:"restart" compare:"none"`
 	// Format of the log: "json" (one object per line), "console" (for people) or "pgbouncer" (for tools that read PgBouncer's
 	// log). "auto" uses "console" on a terminal and "json" otherwise.
-	LogFormat LogFormat `key:"log_format" default:"auto" reload:"restart"`
+	LogFormat LogFormat `key:"log_format" default:"auto" reload:"restart" compare:"none"`
 	// Log each client's successful login.
-	LogConnections bool `key:"log_connections" default:"true" reload:"yes"`
+	LogConnections bool `key:"log_connections" default:"true" reload:"yes" compare:"none"`
 	// Log when a client disconnects, with the reason.
-	LogDisconnections bool `key:"log_disconnections" default:"true" reload:"yes"`
+	LogDisconnections bool `key:"log_disconnections" default:"true" reload:"yes" compare:"none"`
 	// Log the errors Fencepost itself sends to clients.
-	LogPoolerErrors bool `key:"log_pooler_errors" default:"true" reload:"yes"`
+	LogPoolerErrors bool `key:"log_pooler_errors" default:"true" reload:"yes" compare:"none"`
 
 	// Send TCP keepalive probes on idle client and server connections, to detect dead peers. Changes to the settings in this
 	// group apply only to new connections.
@@ -309,25 +309,25 @@ type Fencepost struct {
 	ClientTLSMode SSLMode `group:"TLS with clients" key:"client_tls_sslmode" default:"disable" reload:"yes" compare:"behaviour"`
 	// PEM file with the private key for client_tls_cert_file. Fencepost reloads all TLS files when they change. Paths are
 	// relative to the settings file.
-	ClientTLSKeyFile string `key:"client_tls_key_file" default:"" reload:"yes"`
+	ClientTLSKeyFile string `key:"client_tls_key_file" default:"" reload:"yes" compare:"none"`
 	// PEM file with the certificate that Fencepost presents to clients, followed by any intermediate certificates.
-	ClientTLSCertFile string `key:"client_tls_cert_file" default:"" reload:"yes"`
+	ClientTLSCertFile string `key:"client_tls_cert_file" default:"" reload:"yes" compare:"none"`
 	// PEM files with certificates for additional host names. A client gets the first one that matches the name it requests
 	// (SNI), or else client_tls_cert_file. Put each key in the same file, or in a file of the same name with the extension .key.
-	ClientTLSMoreCerts []string `key:"client_tls_more_certs" default:"" reload:"yes"`
+	ClientTLSMoreCerts []string `key:"client_tls_more_certs" default:"" reload:"yes" compare:"none"`
 	// PEM file with the CAs that sign client certificates. A client certificate is optional unless client_tls_sslmode or the
 	// authentication method requires one.
-	ClientTLSCAFile string `key:"client_tls_ca_file" default:"" reload:"yes"`
+	ClientTLSCAFile string `key:"client_tls_ca_file" default:"" reload:"yes" compare:"none"`
 	// PEM file with a certificate revocation list (CRL) for each CA in client_tls_ca_file. If it is set, a certificate is also
 	// refused when its CA's list is missing or has expired.
-	ClientTLSCRLFile string `key:"client_tls_crl_file" default:"" reload:"yes"`
+	ClientTLSCRLFile string `key:"client_tls_crl_file" default:"" reload:"yes" compare:"none"`
 	// TLS versions that clients may use: "secure" (the same as "tlsv1.2,tlsv1.3"), "all", or a list separated by commas.
 	ClientTLSProtocols string `key:"client_tls_protocols" default:"secure" reload:"yes" compare:"local"`
 	// Ciphers for TLS 1.2 and older, as OpenSSL names separated by colons. "default" uses the defaults of Go's TLS library. The
 	// ciphers of TLS 1.3 cannot be configured.
-	ClientTLSCiphers string `key:"client_tls_ciphers" default:"default" reload:"yes"`
+	ClientTLSCiphers string `key:"client_tls_ciphers" default:"default" reload:"yes" compare:"none"`
 	// Curve for the key exchange: "auto", "X25519", "prime256v1", "secp384r1" or "secp521r1".
-	ClientTLSCurve string `key:"client_tls_ecdhcurve" default:"auto" reload:"yes"`
+	ClientTLSCurve string `key:"client_tls_ecdhcurve" default:"auto" reload:"yes" compare:"none"`
 
 	// Whether connections to servers use TLS: "disable" (never), "allow" (if the server refuses plain text), "prefer" (if the
 	// server supports it) or "require" (always). "verify-ca" also checks the certificate against server_tls_ca_file, and
@@ -335,20 +335,20 @@ type Fencepost struct {
 	// connections.
 	ServerTLSMode SSLMode `group:"TLS with servers" key:"server_tls_sslmode" default:"prefer" reload:"yes" compare:"behaviour"`
 	// PEM file with the CAs that sign the servers' certificates.
-	ServerTLSCAFile string `key:"server_tls_ca_file" default:"" reload:"yes"`
+	ServerTLSCAFile string `key:"server_tls_ca_file" default:"" reload:"yes" compare:"none"`
 	// Like client_tls_crl_file, for the servers' certificates. It is used with "verify-ca" and "verify-full".
-	ServerTLSCRLFile string `key:"server_tls_crl_file" default:"" reload:"yes"`
+	ServerTLSCRLFile string `key:"server_tls_crl_file" default:"" reload:"yes" compare:"none"`
 	// PEM file with the private key for server_tls_cert_file.
-	ServerTLSKeyFile string `key:"server_tls_key_file" default:"" reload:"yes"`
+	ServerTLSKeyFile string `key:"server_tls_key_file" default:"" reload:"yes" compare:"none"`
 	// PEM file with the client certificate that Fencepost presents to servers that ask for one.
-	ServerTLSCertFile string `key:"server_tls_cert_file" default:"" reload:"yes"`
+	ServerTLSCertFile string `key:"server_tls_cert_file" default:"" reload:"yes" compare:"none"`
 	// Whether SCRAM logins to servers use TLS channel binding: "prefer" (if the server supports it), "require" (refuse any other
 	// login) or "disable". Disable it if a proxy in front of the server terminates TLS.
 	ServerChannelBinding ChannelBinding `key:"server_channel_binding" default:"prefer" reload:"yes" compare:"local"`
 	// Like client_tls_protocols, for connections to servers.
 	ServerTLSProtocols string `key:"server_tls_protocols" default:"secure" reload:"yes" compare:"local"`
 	// Like client_tls_ciphers, for connections to servers.
-	ServerTLSCiphers string `key:"server_tls_ciphers" default:"default" reload:"yes"`
+	ServerTLSCiphers string `key:"server_tls_ciphers" default:"default" reload:"yes" compare:"none"`
 
 	// Number of extra server connections for quick transactions, while slow ones fill a pool. Above 0, quick transactions may also
 	// overtake in its queue (docs/holders.md). With 0, clients are served in order of arrival. Session mode ignores it.
@@ -376,7 +376,7 @@ type Fencepost struct {
 
 	// Query that tests a server connection before reuse, if it has been idle for server_check_delay. "<empty>" sends an empty
 	// query. With "", server_check_idle decides whether there is a test.
-	ServerCheckQuery string `group:"Server connection checks" key:"server_check_query" default:"" reload:"yes"`
+	ServerCheckQuery string `group:"Server connection checks" key:"server_check_query" default:"" reload:"yes" compare:"none"`
 	// Test an idle server connection with an empty query if server_check_query is "". A connection that a NAT or a firewall has
 	// forgotten is then replaced before a client's request is sent on it. In a file that sets server_check_query = "" and omits
 	// this setting, it is false.
@@ -409,21 +409,21 @@ type Fencepost struct {
 	// SQL injection attacks rely on.
 	DisablePQExec bool `key:"disable_pqexec" default:"false" reload:"yes" compare:"local"`
 	// Text of a NOTICE that each client receives after logging in. "" sends none.
-	LoginNotifyMessage string `key:"login_notify_message" default:"" reload:"yes"`
+	LoginNotifyMessage string `key:"login_notify_message" default:"" reload:"yes" compare:"none"`
 	// Wait for a log line to be written before continuing. Set it if a script, such as a test, searches the log for an error
 	// immediately after a query has failed with it. Each wait lasts at most 50 ms. In total, an event loop spends at most 1% of
 	// its time waiting for the log. This setting is on when Fencepost runs a pgbouncer.ini.
-	LogWait bool `key:"log_wait" default:"false" reload:"restart"`
+	LogWait bool `key:"log_wait" default:"false" reload:"restart" compare:"none"`
 	// Log the averages of SHOW TOTALS every stats_period.
-	LogStats bool `key:"log_stats" default:"false" reload:"yes"`
+	LogStats bool `key:"log_stats" default:"false" reload:"yes" compare:"none"`
 	// Send the log to the local syslog as well.
-	Syslog bool `key:"syslog" default:"false" reload:"restart"`
+	Syslog bool `key:"syslog" default:"false" reload:"restart" compare:"none"`
 	// Name of the program in syslog.
-	SyslogIdent string `key:"syslog_ident" default:"fencepost" reload:"restart"`
+	SyslogIdent string `key:"syslog_ident" default:"fencepost" reload:"restart" compare:"none"`
 	// Facility in syslog: auth, authpriv, daemon, user or local0 to local7.
-	SyslogFacility Facility `key:"syslog_facility" default:"daemon" reload:"restart"`
+	SyslogFacility Facility `key:"syslog_facility" default:"daemon" reload:"restart" compare:"none"`
 	// Group of the Unix socket, a name or a number. "" is the group of the process.
-	UnixSocketGroup string `key:"unix_socket_group" default:"" reload:"restart"`
+	UnixSocketGroup string `key:"unix_socket_group" default:"" reload:"restart" compare:"none"`
 	// Accept a TCP connection only once the client has sent data (Linux).
 	TCPDeferAccept bool `key:"tcp_defer_accept" default:"false" reload:"restart" compare:"local"`
 	// Size of the kernel's send and receive buffers for each TCP connection (Linux). 0 lets the kernel choose.

@@ -20,29 +20,29 @@ const maxPeerID = 16383
 // Fleet is the section [fleet]: the Fencepost processes that know what each other knows. Absent: a single proxy.
 type Fleet struct {
 	// Name of the fleet, the same for all its members.
-	Name string `key:"name" example:"prod" reload:"restart"`
+	Name string `key:"name" example:"prod" reload:"restart" compare:"none"`
 	// Unique name of this member. If unset, it is the machine's host name. member, bind, advertise and join accept "env:NAME".
-	Member string `key:"member" example:"proxy-1" reload:"restart"`
+	Member string `key:"member" example:"proxy-1" reload:"restart" compare:"none"`
 	// Number of this member, which the others use to forward cancel requests to it. If unset, the member chooses a free one. Set
 	// it only if you use [peers]. It must then be unique, and peer_id in [fencepost] must be the same or unset. "ordinal" adds one
 	// to the number after the last hyphen in member, so "fencepost-0" gets 1.
-	PeerID int `key:"peer_id" min:"1" max:"16383" example:"1" reload:"restart"`
+	PeerID int `key:"peer_id" min:"1" max:"16383" example:"1" reload:"restart" compare:"none"`
 	// Address to listen on for the other members, TCP and UDP: "ip:port". If unset, it is the entry of join that is an IP address
 	// of this machine. Without such an entry, the member listens on all addresses, on the first port in join or on 7946, and
 	// tells the others the address from which it reaches the hosts in join.
-	Bind string `key:"bind" example:"10.0.0.9:7946" reload:"restart"`
+	Bind string `key:"bind" example:"10.0.0.9:7946" reload:"restart" compare:"none"`
 	// Address ("ip:port") at which the other members reach this one. Set it if that differs from bind, as with NAT.
-	Advertise string `key:"advertise" example:"192.0.2.9:7946" reload:"restart"`
+	Advertise string `key:"advertise" example:"192.0.2.9:7946" reload:"restart" compare:"none"`
 	// Members to contact in order to join the fleet, each as "host:port". A few are enough, and so is one DNS name for all.
 	// Names are resolved again about every 10 seconds. If the list is empty, the others must contact this member.
-	Join []string `key:"join" example:"fencepost.internal:7946" reload:"yes"`
+	Join []string `key:"join" example:"fencepost.internal:7946" reload:"yes" compare:"none"`
 	// Key that encrypts the traffic between members: 16, 24 or 32 bytes in base64. It is required unless bind is a loopback
 	// address. To rotate it, list several keys in a file, one per line. The first key encrypts, and all of them decrypt.
-	SecretKey Secret `key:"secret_key" example:"file:/etc/fencepost/fleet.key" reload:"yes"`
+	SecretKey Secret `key:"secret_key" example:"file:/etc/fencepost/fleet.key" reload:"yes" compare:"none"`
 	// How long a starting member delays writes while it waits for the others, which may know of a failover that it missed. After
 	// that it relies on its own checks. A member that knows of no others does not wait. That is the case if join is empty,
 	// fleet_size is 1, and no other members were saved in a shard's state_file before the restart.
-	JoinWait time.Duration `key:"fleet_join_wait" default:"2s" min:"0s" max:"5m" reload:"yes"`
+	JoinWait time.Duration `key:"fleet_join_wait" default:"2s" min:"0s" max:"5m" reload:"yes" compare:"none"`
 	// Number of members that a starting process expects, until it has seen that many or has learnt from the others who is in the
 	// fleet. The fleet may then grow and shrink. If it is above 1, a starting member waits for the others (fleet_join_wait). It
 	// also divides fleet_max_db_connections.
@@ -68,13 +68,13 @@ type Peer struct {
 	// ID is the peer_id of the other process.
 	ID int
 	// Address at which the peer accepts clients, as "host:port".
-	Addr string `key:"addr" example:"10.0.0.8:6432" reload:"yes"`
+	Addr string `key:"addr" example:"10.0.0.8:6432" reload:"yes" compare:"none"`
 	// TLS mode for cancel requests to this peer. If unset, it is "prefer": it is not inherited from [fencepost].
-	TLSMode SSLMode `key:"server_tls_sslmode" example:"require" reload:"yes"`
+	TLSMode SSLMode `key:"server_tls_sslmode" example:"require" reload:"yes" compare:"none"`
 	// Like server_tls_ca_file in [fencepost], for this peer's certificate.
-	TLSCAFile string `key:"server_tls_ca_file" default:"" reload:"yes"`
+	TLSCAFile string `key:"server_tls_ca_file" default:"" reload:"yes" compare:"none"`
 	// Like server_tls_crl_file in [fencepost], for this peer's certificate.
-	TLSCRLFile string `key:"server_tls_crl_file" default:"" reload:"yes"`
+	TLSCRLFile string `key:"server_tls_crl_file" default:"" reload:"yes" compare:"none"`
 }
 
 // Keys are the secret keys, the one that encrypts first; nil if there is none.

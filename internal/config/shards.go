@@ -23,19 +23,19 @@ type Shard struct {
 	// User for the monitors, the connections that check whether each host is a primary or a standby. It needs no privileges, and
 	// must not have its own default_transaction_read_only. If unset, Fencepost picks a user whose plaintext password it knows,
 	// as docs/settings.md describes.
-	MonitorUser string `key:"monitor_user" example:"fencepost" reload:"yes"`
+	MonitorUser string `key:"monitor_user" example:"fencepost" reload:"yes" compare:"none"`
 	// Password of monitor_user. If unset, that user's plaintext password in [users] is used.
-	MonitorPassword Secret `key:"monitor_password" example:"file:/etc/fencepost/monitor" reload:"yes"`
+	MonitorPassword Secret `key:"monitor_password" example:"file:/etc/fencepost/monitor" reload:"yes" compare:"none"`
 	// Database that the monitors connect to. If a server refuses access to "postgres", its monitor uses one of the shard's
 	// databases.
-	MonitorDBName string `key:"monitor_dbname" default:"postgres" reload:"yes"`
+	MonitorDBName string `key:"monitor_dbname" default:"postgres" reload:"yes" compare:"none"`
 	// How often the monitors check each host. They check more often when the primary may have changed. While clients are active,
 	// they usually check standbys every 80 ms, so that a promotion is noticed quickly.
-	RoleCheckInterval time.Duration `key:"role_check_interval" default:"1s" min:"10ms" max:"1h" reload:"yes"`
+	RoleCheckInterval time.Duration `key:"role_check_interval" default:"1s" min:"10ms" max:"1h" reload:"yes" compare:"none"`
 	// File in which Fencepost saves the cluster's system identifier and highest timeline. Set it in production: it keeps a
 	// restarted Fencepost from writing to the old primary of an earlier failover. Each shard needs its own file. The path is
 	// relative to the settings file. "" saves nothing.
-	StateFile string `key:"state_file" default:"" reload:"yes"`
+	StateFile string `key:"state_file" default:"" reload:"yes" compare:"none"`
 
 	// How long a successful check of the primary remains valid. Without a newer one, Fencepost checks each server connection
 	// before a client writes to it. It must be at least twice role_check_interval.
@@ -57,15 +57,15 @@ type Shard struct {
 	// server is writable on the primary's own timeline (see on_two_writers), Fencepost may then switch to that server. If a
 	// standby is silent for this long, and does not answer a new connection either, Fencepost closes its connections to that
 	// standby. The value must be at least twice role_check_interval.
-	UnhealthyAfter time.Duration `group:"Failover" key:"unhealthy_after" default:"10s" min:"20ms" max:"8760h" reload:"yes"`
+	UnhealthyAfter time.Duration `group:"Failover" key:"unhealthy_after" default:"10s" min:"20ms" max:"8760h" reload:"yes" compare:"behaviour"`
 	// Fraction of the connections to an unreachable primary that must be lost before Fencepost gives up on that server. It then
 	// closes the rest, and the shard's state becomes "failover". For example, if 100 connections were open when the shard became
 	// unhealthy, 0.6 means that 60 must be lost. This setting does not delay the reaction to a new primary or a confirmed
 	// shutdown.
-	FailoverDisconnectRatio float64 `key:"failover_disconnect_ratio" default:"0.6" min:"0" max:"1" reload:"yes"`
+	FailoverDisconnectRatio float64 `key:"failover_disconnect_ratio" default:"0.6" min:"0" max:"1" reload:"yes" compare:"behaviour"`
 	// How long a shard must be unhealthy before failover_disconnect_ratio applies. Raise it to keep connections through longer
 	// network outages.
-	FailoverMinTime time.Duration `key:"failover_min_time" default:"30s" min:"0s" max:"8760h" reload:"yes"`
+	FailoverMinTime time.Duration `key:"failover_min_time" default:"30s" min:"0s" max:"8760h" reload:"yes" compare:"behaviour"`
 	// What happens to requests for the primary while there is none. With "hold", they wait for up to query_wait_timeout. With
 	// "refuse", they fail at once with 57P03.
 	FailoverPolicy FailoverPolicy `key:"failover_policy" default:"hold" reload:"yes" compare:"behaviour"`
@@ -75,25 +75,25 @@ type Shard struct {
 	// login after a failover, so the connections are opened even while the shard is healthy. A session pool that has clients
 	// keeps this many connections open to each standby. It also keeps at least this many open to the primary, so that
 	// server_idle_timeout does not close them just after a promotion.
-	FailoverWarm int `key:"failover_warm" default:"0" min:"0" max:"10000" unit:"connections" reload:"yes"`
+	FailoverWarm int `key:"failover_warm" default:"0" min:"0" max:"10000" unit:"connections" reload:"yes" compare:"none"`
 	// Maximum number of simultaneous server logins per pool, host and event loop. A higher value refills pools faster after a
 	// failover, but puts more load on the new primary.
-	ConnectConcurrency int `key:"connect_concurrency" default:"8" min:"1" max:"10000" unit:"logins" reload:"yes"`
+	ConnectConcurrency int `key:"connect_concurrency" default:"8" min:"1" max:"10000" unit:"logins" reload:"yes" compare:"none"`
 
 	// Cluster managers that report a change of primary to Fencepost: Patroni, CloudNativePG, Stolon, pg_auto_failover, repmgr,
 	// RDS or a webhook. Each is a URL, or { url = "…", secret = "file:…" }. See docs/managers.md.
-	Sources []Source `group:"Cluster managers" key:"sources" example:"patroni+etcd3://10.0.0.1:2379/service/main" reload:"yes"`
+	Sources []Source `group:"Cluster managers" key:"sources" example:"patroni+etcd3://10.0.0.1:2379/service/main" reload:"yes" compare:"presence"`
 	// What happens when a cluster manager reports another primary. With "obey", Fencepost stops writing to the old primary at
 	// once, and writes to the new one after checking it. With "hint", the report only makes Fencepost check the servers again.
 	SourcePolicy SourcePolicy `key:"source_policy" default:"obey" reload:"yes" compare:"data"`
 	// How long the last report of an unreachable cluster manager remains valid. It also limits the outage that a wrong report
 	// can cause. If a server is writable, but the manager's reports have kept Fencepost from writing to it for this long,
 	// Fencepost overrules the manager and uses that server.
-	SourceTTL time.Duration `key:"source_ttl" default:"30s" min:"2s" max:"1h" reload:"yes"`
+	SourceTTL time.Duration `key:"source_ttl" default:"30s" min:"2s" max:"1h" reload:"yes" compare:"data"`
 
 	// How reads are spread over the standbys: "least_waiting" (the one with the fewest waiting clients), "round_robin" or
 	// "random".
-	StandbyBalance Balance `group:"Standbys" key:"standby_balance" default:"least_waiting" reload:"yes"`
+	StandbyBalance Balance `group:"Standbys" key:"standby_balance" default:"least_waiting" reload:"yes" compare:"none"`
 	// Send no reads to a standby whose replay lags behind the primary by more than this time. Set it to limit how stale a result
 	// can be. "0s" is no limit.
 	MaxLagTime time.Duration `key:"max_lag_time" default:"0s" min:"0s" max:"8760h" reload:"yes" compare:"behaviour"`
@@ -104,13 +104,13 @@ type Shard struct {
 	// that host's addr.
 	ServerTLSMode SSLMode `group:"TLS" key:"server_tls_sslmode" example:"require" reload:"yes" compare:"behaviour"`
 	// Overrides server_tls_ca_file for this shard's hosts.
-	ServerTLSCAFile string `key:"server_tls_ca_file" default:"" reload:"yes"`
+	ServerTLSCAFile string `key:"server_tls_ca_file" default:"" reload:"yes" compare:"none"`
 	// Overrides server_tls_crl_file for this shard's hosts.
-	ServerTLSCRLFile string `key:"server_tls_crl_file" default:"" reload:"yes"`
+	ServerTLSCRLFile string `key:"server_tls_crl_file" default:"" reload:"yes" compare:"none"`
 	// Overrides server_tls_cert_file for this shard's hosts.
-	ServerTLSCertFile string `key:"server_tls_cert_file" default:"" reload:"yes"`
+	ServerTLSCertFile string `key:"server_tls_cert_file" default:"" reload:"yes" compare:"none"`
 	// Overrides server_tls_key_file for this shard's hosts.
-	ServerTLSKeyFile string `key:"server_tls_key_file" default:"" reload:"yes"`
+	ServerTLSKeyFile string `key:"server_tls_key_file" default:"" reload:"yes" compare:"none"`
 }
 
 // DefaultShard returns the section of an empty [shards.NAME]: without hosts, with every default.

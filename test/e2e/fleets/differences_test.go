@@ -47,6 +47,29 @@ func TestDifferencesAmongManyDatabases(t *testing.T) {
 	}
 }
 
+func TestDifferencesThatClientsNotice(t *testing.T) {
+	t.Parallel()
+	l := StartFleet(t, fleet.Config{Members: 2, Change: func(i int, s product.Settings) {
+		withLaterSettings(t, s)
+		if i == 1 {
+			Must(t, s.Add("[databases.session]\ndatestyle = 'ISO, MDY'\nclient_encoding = 'LATIN1'\nconnect_query = ''\npin = 'allow'"))
+			Must(t, s.Add("[databases.transaction]\npin = 'refuse'\napplication_name = 'second'\n[shards.main]\nsource_ttl = '2m'"))
+		}
+	}})
+	for _, m := range l.Members {
+		differsOnlyIn(t, m, "databases.session.datestyle", "databases.session.client_encoding", "databases.session.connect_query",
+			"databases.transaction.pin", "shards.main.source_ttl")
+		if strings.Contains(m.Log(), "s3cret") {
+			t.Errorf("%s has logged a connect_query", m.Name)
+		}
+	}
+}
+
+// withLaterSettings sets some settings that version 0.6 does not compare.
+func withLaterSettings(t *testing.T, s product.Settings) {
+	Must(t, s.Add("[databases.session]\ndatestyle = 'ISO, DMY'\nconnect_query = \"SET app.key = 's3cret'\"\n[shards.main]\nsource_ttl = '1m'"))
+}
+
 // The one difference shows that each side has read the other's settings. Version 0.5 sends the last databases first.
 func TestDifferencesBesideAReleasedMember(t *testing.T) {
 	t.Parallel()
@@ -62,6 +85,7 @@ func checkDifferencesBeside(t *testing.T, release string) {
 	released, _ := ReleasedProgram(t, release)
 	l := StartFleet(t, fleet.Config{Members: 2, Programs: []string{released}, Change: func(i int, s product.Settings) {
 		withOverrides(t, s)
+		withLaterSettings(t, s)
 		Must(t, s.Add(fmt.Sprintf("[databases.tenant699]\ndbname = 'copy%d'", i)))
 	}})
 	for _, m := range l.Members {
