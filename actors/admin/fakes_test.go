@@ -139,7 +139,7 @@ func (p *process) Sessions() (all []*actor.PID) {
 }
 func (p *process) Shards() (all []ask.ShardRef) {
 	for _, s := range p.shards {
-		all = append(all, ask.ShardRef{Name: s.row.Name, PID: s.pid})
+		all = append(all, ask.ShardRef{Name: s.row.Name, PID: s.pid, IsStatic: s.row.Static})
 	}
 	return all
 }

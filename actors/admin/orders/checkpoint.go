@@ -19,6 +19,11 @@ const CheckpointLimit = 5 * time.Minute
 
 // Checkpoint is CHECKPOINT: the primary writes its dirty pages while clients still work, so that its shutdown is short.
 func (x *Command) Checkpoint(ref ask.ShardRef) error {
+	if ref.IsStatic {
+		return pgerr.ConsoleError("shard " + ref.Name + " does not track a primary").
+			WithDetail("Its hosts have the role any, so Fencepost has no monitor's login for them.").
+			WithHint("Run CHECKPOINT on the server itself.")
+	}
 	asking, stopAsking := x.limited()
 	defer stopAsking()
 	reply := make(chan monitor.Config, 1)
