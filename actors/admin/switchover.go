@@ -10,10 +10,7 @@ import (
 	"fencepost/internal/pgerr"
 )
 
-const (
-	switchoverLimit    = 30 * time.Second
-	maxSwitchoverLimit = time.Hour
-)
+const switchoverLimit = 30 * time.Second
 
 // switchover is SWITCHOVER shard [SECONDS] [WITHOUT member, …] [WITH FORCE].
 func switchover(x *execution, s statement) error {
@@ -28,8 +25,8 @@ func switchover(x *execution, s statement) error {
 		if err != nil || args[1].kind != 'w' {
 			return pgerr.ConsoleSyntax(s.text)
 		}
-		if limit = time.Duration(n) * time.Second; limit <= 0 || limit > maxSwitchoverLimit {
-			return pgerr.ConsoleError(fmt.Sprintf("SWITCHOVER waits from 1 to %d seconds", int(maxSwitchoverLimit/time.Second)))
+		if limit = time.Duration(n) * time.Second; limit <= 0 || limit > orders.MaxSwitchoverLimit {
+			return pgerr.ConsoleError(fmt.Sprintf("SWITCHOVER waits from 1 to %d seconds", int(orders.MaxSwitchoverLimit/time.Second)))
 		}
 		args = args[:1]
 	}

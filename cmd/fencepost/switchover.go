@@ -62,10 +62,24 @@ Patroni's user comes from PATRONI_RESTAPI_PASSWORD.
 	c.Flags().StringVar(&s.ca, "ca-file", "", "CA that signed the manager's certificate")
 	c.Flags().StringVar(&s.cert, "cert-file", "", "client certificate for the manager")
 	c.Flags().StringVar(&s.key, "key-file", "", "key of the client certificate")
-	c.Flags().DurationVar(&s.limit, "timeout", 30*time.Second, "how long writes wait at most")
+	c.Flags().DurationVar(&s.limit, "timeout", 30*time.Second, "how long writes wait at most, in whole seconds from 1s to 1h")
 	c.Flags().BoolVar(&s.isForced, "force", false, "end pinned and session-mode clients between transactions")
 	c.Flags().StringArrayVar(&s.without, "without", nil, "a missing member that is stopped; may be repeated")
 	return c
+}
+
+// checkTimeout refuses a time that the console would refuse only after the checkpoint. It rounds down to SWITCHOVER's whole seconds, so
+// that writes never wait longer than the operator has allowed.
+func (s *switchover) checkTimeout() error {
+	given := s.limit
+	s.limit = given.Truncate(time.Second)
+	if s.limit < time.Second || s.limit > orders.MaxSwitchoverLimit {
+		return fmt.Errorf("--timeout must be from 1s to 1h, not %v", given)
+	}
+	if s.limit != given {
+		s.say("warning: --timeout counts whole seconds, so writes wait for %v at most", s.limit)
+	}
+	return nil
 }
 
 func (s *switchover) say(format string, args ...any) {
@@ -83,6 +97,9 @@ func (s *switchover) connect(ctx context.Context, login *pgconn.Config) (*pgconn
 }
 
 func (s *switchover) run(ctx context.Context, conn *pgconn.PgConn) error {
+	if err := s.checkTimeout(); err != nil {
+		return err
+	}
 	shard, err := s.readShard(ctx, conn)
 	if err != nil {
 		return err

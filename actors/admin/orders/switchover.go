@@ -22,6 +22,9 @@ const (
 	beatLimit  = 1500 * time.Millisecond
 )
 
+// MaxSwitchoverLimit is the longest time that SWITCHOVER accepts.
+const MaxSwitchoverLimit = time.Hour
+
 // PausedEverywhere is part of the notice by which SWITCHOVER asks for the promotion.
 const PausedEverywhere = " are paused at every member"
 

@@ -147,6 +147,19 @@ func TestSwitchoverCommandRunsACheckpointFirst(t *testing.T) {
 	g.Writes(g.Node)
 }
 
+func TestSwitchoverCommandChecksItsTimeoutFirst(t *testing.T) {
+	t.Parallel()
+	g := NewGroup(t, Front{Standbys: 1})
+	p := startPatroni(t, g)
+	for _, timeout := range []string{"500ms", "0s", "-5s", "61m"} {
+		if out := p.fails("--timeout "+timeout, "[]", "--timeout must be from 1s to 1h"); strings.Contains(out, "checkpoint") {
+			t.Errorf("--timeout %s: %s", timeout, out)
+		}
+	}
+	p.answers(http.StatusPreconditionFailed, "no good candidates")
+	p.fails("--timeout 100900ms", "[0]", "warning: --timeout counts whole seconds, so writes wait for 1m40s at most")
+}
+
 func TestSwitchoverCommandSaysWhatPatroniMayDo(t *testing.T) {
 	t.Parallel()
 	g := NewGroup(t, Front{Standbys: 1})
