@@ -1,17 +1,54 @@
 package supervisor
 
 import (
+	"context"
 	"net"
 	"slices"
+	"time"
 
 	"fencepost/cluster"
+	"fencepost/internal/guard"
 )
 
 // This file finds out who else takes logins while this process stops, and closes or reopens the way in for new clients.
 
+const (
+	// loneLoginsLimit takes the place of loginsLimit while nobody else takes logins, because new clients are refused for that time.
+	loneLoginsLimit = 250 * time.Millisecond
+	// loginsPeriod is how often the process checks whether the logins under way have ended.
+	loginsPeriod = 10 * time.Millisecond
+)
+
+// watchMembers keeps unreadyMembers up to date until ctx ends. It waits only briefly for the first answers, because a member may be frozen.
+func (p *parting) watchMembers(ctx context.Context) {
+	hasAnswers := make(chan struct{}, 1)
+	guard.Go(guard.LogOnly, func() {
+		every := time.Tick(readinessPeriod)
+		for ctx.Err() == nil {
+			p.unreadyMembers.Store(new(p.s.findUnreadyMembers(ctx)))
+			select {
+			case hasAnswers <- struct{}{}:
+			default:
+			}
+			select {
+			case <-every:
+			case <-ctx.Done():
+			}
+		}
+	})
+	select {
+	case <-hasAnswers:
+	case <-time.After(wayPeriod):
+	}
+}
+
 // checkWay counts no member that is stopping itself, even if it serves alone. Two of those would send their clients to each other.
 func (p *parting) checkWay() {
-	isReady := func(m cluster.MemberRow) bool { return !m.Self && m.State == cluster.Alive && !m.Draining }
+	unready := p.unreadyMembers.Load()
+	isReady := func(m cluster.MemberRow) bool {
+		saysItIsUnready := unready != nil && slices.Contains(*unready, m.Boot)
+		return !m.Self && m.State == cluster.Alive && !m.Draining && !saysItIsUnready
+	}
 	switch s := p.s; {
 	case s.sockets.replaced.Load():
 		p.hasAnotherWay = true
@@ -60,6 +97,7 @@ func (p *parting) refuseLogins() {
 	s.servesAlone.Store(false)
 	if s.sockets.shared.Load() || s.Config().Fencepost.DrainClosePort {
 		p.closePort()
+		p.awaitLogins()
 	}
 	s.closed.Store(true)
 }
@@ -68,11 +106,37 @@ func (p *parting) closePort() {
 	if p.portIsClosed {
 		return
 	}
-	makeWay(p.s)
+	stopAccepting(p.s)
 	p.portIsClosed = true
 	if p.s.sockets.shared.Load() {
 		p.s.log.Info().Msg("this process has left the shared port")
 	}
+}
+
+// awaitLogins follows closePort, and waits until the clients that have connected are logged in or refused. A further order to end cuts it
+// short, and the next step too.
+func (p *parting) awaitLogins() {
+	began := time.Now()
+	recheck := time.Tick(wayPeriod)
+	// It takes two checks without a login, because a client may be on its way from the listener to its session.
+	for quietChecks := 0; quietChecks < 2 && len(p.s.ending) == 0 && time.Since(began) < p.loginsLimit(); {
+		quietChecks++
+		if yieldPort(p.s) {
+			quietChecks = 0
+		}
+		select {
+		case <-time.After(loginsPeriod):
+		case <-recheck:
+			p.checkWay()
+		}
+	}
+}
+
+func (p *parting) loginsLimit() time.Duration {
+	if p.hasAnotherWay {
+		return loginsLimit
+	}
+	return loneLoginsLimit
 }
 
 func (p *parting) takeLogins() {

@@ -163,7 +163,7 @@ func handOver(s *Fencepost, c *net.UnixConn) {
 			b.foreign.Store(true)
 			b.shared.Store(true)
 			if s.Draining() {
-				fds = nil // makeWay may have put its filter on them
+				fds = nil // stopAccepting may have put its filter on them
 			}
 			_, _, err = c.WriteMsgUnix([]byte{1}, unix.UnixRights(fds...), nil)
 		})
@@ -209,24 +209,26 @@ func (b *sockets) stopHTTP(patience time.Duration) {
 	_ = b.http.Stop(ctx)
 }
 
-// makeWay stops accepting, and waits until the clients that have connected to this process are logged in or refused.
-func makeWay(s *Fencepost) {
+// stopAccepting closes the listening sockets that new clients should not reach any more.
+func stopAccepting(s *Fencepost) {
 	b := s.sockets
 	if !b.foreign.Load() {
 		// With so_reuseport a socket has a queue of its own, which its close resets. So the queue runs empty first.
 		b.copies.use(func(fds []int) { emptyQueues(fds[:min(len(b.tcp), len(fds))], s.log) })
 	}
 	b.copies.close()
-	for end, quiet := time.Now().Add(loginsLimit), 0; quiet < 2 && len(s.ending) == 0 && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		greeting := make(chan int, 1)
-		s.system.Root.Send(s.tree.listener, yield{greeting})
-		select {
-		case n := <-greeting:
-			if quiet++; n+s.tree.frontendDeps.Lobby.Len() > 0 { // twice: a client may be on its way between the two
-				quiet = 0
-			}
-		case <-time.After(time.Until(end)):
-		}
+	yieldPort(s)
+}
+
+// yieldPort has the listener close its sockets, if it has not done so yet. It reports whether a client is still logging in.
+func yieldPort(s *Fencepost) (hasLogins bool) {
+	greeting := make(chan int, 1)
+	s.system.Root.Send(s.tree.listener, yield{greeting})
+	select {
+	case n := <-greeting:
+		return n+s.tree.frontendDeps.Lobby.Len() > 0
+	case <-time.After(loginsLimit):
+		return true
 	}
 }
 

@@ -2,11 +2,10 @@ package supervisor
 
 import (
 	"context"
-	"slices"
+	"sync/atomic"
 	"time"
 
 	"fencepost/actors/admin"
-	"fencepost/actors/admin/ask"
 	"fencepost/actors/frontend"
 	"fencepost/cluster"
 	"fencepost/internal/guard"
@@ -14,7 +13,7 @@ import (
 )
 
 // A process parts from its clients in three steps: grace, linger and drain (docs/dev/decisions/0097-leaving.md). While they have nowhere
-// to go, it serves them all instead, until it can exit quickly. A further order to end cuts the present step short.
+// to go, it serves them all instead, until it can exit quickly (alone.go). A further order to end cuts the present step short.
 
 const (
 	// leavingPeriod is how often a step checks whether it is over, and progressPeriod how often it logs that it is not.
@@ -22,9 +21,6 @@ const (
 	progressPeriod = 10 * time.Second
 	// wayPeriod is how often the process checks whether its clients have somewhere to go.
 	wayPeriod = 250 * time.Millisecond
-	// maxLastDrain is the longest drain of a process whose clients have nowhere to go. Nobody takes their logins meanwhile,
-	// and the start of the next process adds to that outage.
-	maxLastDrain = time.Second
 )
 
 var shutdownNames = map[admin.Shutdown]string{admin.Immediate: "immediate", admin.WaitForServers: "drain", admin.WaitForClients: "wait_for_clients"}
@@ -49,6 +45,8 @@ type parting struct {
 	// hasAnotherWay says that a successor or another member took logins at the last check.
 	hasAnotherWay bool
 	portIsClosed  bool
+	// unreadyMembers has the boot identifiers of the members that cannot take this one's clients. Only watchMembers writes it.
+	unreadyMembers atomic.Pointer[[]string]
 }
 
 func (s *Fencepost) partFromClients(how admin.Shutdown) {
@@ -59,20 +57,21 @@ func (s *Fencepost) partFromClients(how admin.Shutdown) {
 		s.system.Root.Send(fleet, &cluster.SetDraining{Draining: true})
 	}
 	p := &parting{s: s, how: how}
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	if s.Fleet() != nil && how != admin.Immediate {
+		p.watchMembers(ctx)
+	}
 	for p.how != admin.Immediate {
 		p.sendClientsAway()
-		if !p.mustServeAlone() {
-			break
-		}
-		p.serveAlone()
-		if p.mustServeAlone() {
-			p.drainLast()
+		if !p.mustServeAlone() || p.stopAlone() {
 			break
 		}
 	}
-	if p.how != admin.Immediate && p.hasAnotherWay {
+	if p.how != admin.Immediate && p.hasAnotherWay && !p.portIsClosed {
 		// The last clients reconnect just now. libpq tries the next member after a refusal, but not after a connection that breaks.
 		p.closePort()
+		p.awaitLogins()
 	}
 }
 
@@ -83,6 +82,7 @@ func (p *parting) mustServeAlone() bool {
 
 // sendClientsAway returns early if they turn out to have nowhere to go.
 func (p *parting) sendClientsAway() {
+	p.hold(frontend.HoldNobody)
 	p.checkWay()
 	p.grace()
 	for _, step := range []func(){p.lookForSuccessor, p.refuseLogins, p.linger, p.drain} {
@@ -150,41 +150,14 @@ func (p *parting) drain() {
 	}
 }
 
-// serveAlone is ready and serves everybody, until the work that is under way is done or the clients have somewhere to go.
-func (p *parting) serveAlone() {
-	s := p.s
-	s.tree.toSessions(&frontend.Linger{})
-	s.tree.toSessions(&frontend.MarkWork{})
-	if !s.hasClientsAtWork() {
-		return
-	}
-	p.takeLogins()
-	s.log.Info().Dur("drain_timeout", p.timeout()).
-		Msg("no other process is ready: all clients are served until open transactions, advisory locks and held cursors have ended")
-	began := time.Now()
-	isOver := func() bool { return time.Since(began) >= p.timeout()-p.lastDrain() || p.hasAtMost(p.lastDrain()) }
-	p.await(func() bool { return isOver() || !p.mustServeAlone() || !s.hasClientsAtWork() })
-	if isOver() {
-		p.warnOfTimeout()
-	}
-}
-
-// drainLast follows serveAlone, and gives a short time to the work that has begun since.
-func (p *parting) drainLast() {
-	p.refuseLogins()
-	p.s.tree.toSessions(&frontend.Drain{KeepsHolders: true, EndsMarkedWork: true})
-	began := time.Now()
-	p.await(func() bool { return serving(p.s) == 0 || time.Since(began) >= p.lastDrain() })
-}
-
 func (p *parting) warnOfTimeout() {
 	if clients := serving(p.s); clients > 0 {
 		p.s.log.Warn().Int64("clients", clients).Msg("drain_timeout is over: the remaining sessions are ended")
 	}
 }
 
-// await waits until the step is over, or another order to end comes.
-func (p *parting) await(isOver func() bool) {
+// await waits until the step is over, or another order to end comes. It reports whether such an order has come.
+func (p *parting) await(isOver func() bool) (isCutShort bool) {
 	progress := time.Tick(progressPeriod)
 	recheck := time.Tick(wayPeriod)
 	for !isOver() {
@@ -195,14 +168,13 @@ func (p *parting) await(isOver func() bool) {
 		case <-progress:
 			p.s.log.Info().Int64("clients", serving(p.s)).Msg("waiting for clients to leave")
 		case p.how = <-p.s.ending:
-			return
+			return true
 		}
 	}
+	return false
 }
 
 func (p *parting) timeout() time.Duration { return p.s.Config().Fencepost.DrainTimeout }
-
-func (p *parting) lastDrain() time.Duration { return min(maxLastDrain, p.timeout()/2) }
 
 // hasAtMost reports whether no more than that is left of the whole shutdown. Steps begin anew when another member returns, but systemd
 // and Kubernetes wait only for the sum of their limits.
@@ -230,14 +202,6 @@ func (s *Fencepost) DrainBegan() (at time.Time, linger time.Duration) {
 
 // ServesAlone implements survey.Process.
 func (s *Fencepost) ServesAlone() bool { return s.servesAlone.Load() }
-
-// hasClientsAtWork is also true if an event loop does not answer.
-func (s *Fencepost) hasClientsAtWork() bool {
-	ctx, cancel := context.WithTimeout(context.Background(), stopLimit)
-	defer cancel()
-	answers, err := ask.Each(ctx, s.system, s.tree.sessions, func(reply chan<- bool) any { return &frontend.DescribeWork{Reply: reply} })
-	return err != nil || slices.Contains(answers, true)
-}
 
 // serving is how many clients there are besides the console's.
 func serving(s *Fencepost) int64 { return s.clients.Load() - s.tree.frontendDeps.Consoles.Load() }

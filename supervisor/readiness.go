@@ -12,10 +12,14 @@ import (
 	"fencepost/internal/role"
 )
 
-// This file gathers what package readiness decides by. A member that has all its primaries asks nobody.
+// This file gathers what package readiness decides by. A member that has all its primaries asks nobody, unless it is stopping.
 
-// reportDelay is how much older than role_check_interval another member's last check of its primary may be.
-const reportDelay = 4 * time.Second
+const (
+	// readinessPeriod is how often a member judges its own readiness, and how often a stopping one judges that of the others.
+	readinessPeriod = time.Second
+	// reportDelay is how much older than role_check_interval another member's last check of its primary may be.
+	reportDelay = 4 * time.Second
+)
 
 // Readiness implements admin.Operations.
 func (s *Fencepost) Readiness() readiness.Verdict {
@@ -30,7 +34,7 @@ func (s *Fencepost) watchReadiness() {
 	current := &s.tree.frontendDeps.Readiness
 	defer current.Store(nil) // After a panic, an old verdict must not keep clients away.
 	var watch readiness.Watch
-	every := time.Tick(time.Second)
+	every := time.Tick(readinessPeriod)
 	for {
 		select {
 		case <-s.stopped:
@@ -60,15 +64,22 @@ func (s *Fencepost) judgeReadiness(watch *readiness.Watch) readiness.Verdict {
 		return readiness.Verdict{}
 	}
 
-	offers := admin.AskOffers(context.Background(), s, reports.offerOf)
+	// A stopping member offers something only while it serves alone. The checks of an older version do not show that it is stopping.
+	inferOffer := func(boot string) readiness.Offer {
+		isStopping := func(m cluster.MemberRow) bool { return m.Boot == boot && m.Draining }
+		if slices.ContainsFunc(fleet.Members, isStopping) {
+			return readiness.Offer{}
+		}
+		return reports.offerOf(boot)
+	}
+	offers := admin.AskOffers(context.Background(), s, inferOffer)
 	var own readiness.Offer
 	var knowsOwn bool
 	var neighbours []readiness.Neighbour
 	for _, m := range fleet.Members {
-		switch {
-		case m.Self:
+		if m.Self {
 			own, knowsOwn = offers[m.Boot]
-		case !m.Draining:
+		} else {
 			neighbours = append(neighbours, readiness.Neighbour{Name: m.Member, Offer: offers[m.Boot]})
 		}
 	}
@@ -76,6 +87,22 @@ func (s *Fencepost) judgeReadiness(watch *readiness.Watch) readiness.Verdict {
 		return readiness.Verdict{}
 	}
 	return readiness.Decide(own, lost, neighbours)
+}
+
+// findUnreadyMembers returns the boot identifiers of the members whose /readyz would fail if nobody were stopping. A member that has lost
+// a primary becomes ready when its last better neighbour sends clients away, but it serves them no better for that.
+func (s *Fencepost) findUnreadyMembers(ctx context.Context) (unready []string) {
+	offers := admin.AskOffersOfStayingMembers(ctx, s)
+	var members []readiness.Neighbour
+	for boot, offer := range offers {
+		members = append(members, readiness.Neighbour{Name: boot, Offer: offer})
+	}
+	for _, m := range members {
+		if !m.IsReadyBeside(members) {
+			unready = append(unready, m.Name)
+		}
+	}
+	return unready
 }
 
 // hostReports are other members' checks of hosts.

@@ -42,7 +42,7 @@ func livenessOptions(f *config.Fencepost) [5]socketOption {
 // control sets the options of a listening socket.
 func control(c syscall.RawConn, f *config.Fencepost) error {
 	const deferSeconds = 45
-	defersAccept := f.TCPDeferAccept && !f.SoReuseport // makeWay cannot see a deferred connection.
+	defersAccept := f.TCPDeferAccept && !f.SoReuseport // stopAccepting cannot see a deferred connection.
 	return setOptions(c, append(bufferOptions(f),
 		socketOption{f.SoReuseport, unix.SOL_SOCKET, unix.SO_REUSEPORT, 1},
 		socketOption{defersAccept, unix.IPPROTO_TCP, unix.TCP_DEFER_ACCEPT, deferSeconds},

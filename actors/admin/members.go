@@ -69,7 +69,7 @@ func (c *Console) perform(ctx context.Context, from, verb string, args []string)
 		login := survey.Login{Shard: args[0], Host: args[1], Database: args[2], User: args[3]}
 		return [][]string{c.ops.LoginTrials().Try(ctx, login)}, nil
 	case verb == offerVerb:
-		return c.offer().Rows(), nil
+		return c.offer(args).Rows(), nil
 	case verb == survey.ResetVerb:
 		_, err := survey.ResetQueries(ctx, c.ops, survey.Scope{})
 		return nil, err

@@ -123,7 +123,11 @@ func (f *Frontend) requestsAnswered(n int) {
 		l.ForgetCommits()
 	}
 
-	switch status := l.Server.Status(); {
+	status := l.Server.Status()
+	if status == wire.TxIdle {
+		f.followsLongTransaction = now.Sub(f.txBegan) >= longTransaction
+	}
+	switch {
 	case status == wire.TxIdle && l.timesTransaction:
 		f.countTransaction(now.Sub(f.txBegan))
 		f.txBegan = now

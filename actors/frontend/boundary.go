@@ -53,11 +53,15 @@ func (f *Frontend) beginsLateRequest(p []byte) bool {
 }
 
 func (f *Frontend) answerLateRequest(p []byte) {
-	if !f.endsPipeline(p) {
+	if f.endsPipeline(p) {
+		f.answerEndOfPipeline(p)
+	} else {
 		f.fail(f.ending)
-		return
 	}
-	// This does not count as a request, so it cannot put off the end.
+}
+
+// answerEndOfPipeline answers the Sync that p begins with. That does not count as a request, so it cannot put off the end.
+func (f *Frontend) answerEndOfPipeline(p []byte) {
 	f.Conn.Write(wire.AppendReadyForQuery(nil, wire.TxIdle))
 	f.Conn.Stash(p[len(loneSync):])
 	f.stashPending = true

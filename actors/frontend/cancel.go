@@ -15,6 +15,9 @@ import (
 
 // cancelQuery carries out a client's cancel request. It cancels what the client runs or waits for. An idle client has nothing to cancel.
 func (f *Frontend) cancelQuery(m *cancelkey.CancelQuery) {
+	if f.isHeld {
+		f.serveHeldRequest()
+	}
 	switch {
 	case f.responder != nil && f.responder.Cancel():
 	case f.awaitsBarrier():

@@ -2,22 +2,25 @@ package frontend
 
 import (
 	"cmp"
-	"time"
 
 	"fencepost/actors/frontend/ending"
-	"fencepost/actors/frontend/phase"
+	"fencepost/internal/mono"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/sqltext"
 )
 
 // This file has what sessions do while their process stops (docs/dev/decisions/0097-leaving.md). While it lingers, a session ends only in
 // answer to a ping, because a pool hides that failure from its application. When it drains, each session ends between two transactions.
-// A process whose clients have nowhere to go first waits for their work, and ends no session meanwhile.
+// A process whose clients have nowhere to go first waits for their work (work.go and hold.go), and ends no session meanwhile.
 
 // departure is what the sessions of a loop know of the end of their process.
 type departure struct {
 	// pings is set by Linger.
 	pings *PingRefusals
+	// markedAt is the time of the latest MarkWork.
+	markedAt mono.Time
+	// heldClients is set by Hold.
+	heldClients HeldClients
 	// shutdown is Frontend.ending of each session that a Drain has reached after its login.
 	shutdown *pgerr.Error
 	// drain is the latest order.
@@ -25,9 +28,6 @@ type departure struct {
 	// ended counts those sessions when they are told.
 	ended map[Application]int
 }
-
-// longTransaction is the age from which a transaction is not expected to end in the last second of a process.
-const longTransaction = time.Second
 
 // interceptsPing takes the client's bytes p during a linger. It reports false if they are to be served as usual.
 func (f *Frontend) interceptsPing(p []byte, refusals *PingRefusals, refusal func() *pgerr.Error) bool {
@@ -53,42 +53,6 @@ func (f *Frontend) interceptsPing(p []byte, refusals *PingRefusals, refusal func
 	return true
 }
 
-func (s *Sessions) markWork() {
-	s.forEach(func(f *Frontend) {
-		if f.startup == nil {
-			f.hasMarkedWork = true
-			f.endTurn()
-		}
-	})
-}
-
-// reviewMarkedWork is called at the end of each turn. The work is done at the first moment at which a drain would end the session, so a
-// client that takes one lock after another does not keep the process.
-func (f *Frontend) reviewMarkedWork() {
-	switch verdict := f.verdict(ending.Drain); {
-	case verdict == ending.Stay, f.outlastsDrain():
-	case verdict == ending.CheckPins:
-		f.checkPins()
-	default:
-		f.hasMarkedWork = false
-	}
-}
-
-// isAtWork reports whether a drain would have to wait long for the session, or interrupt it.
-func (f *Frontend) isAtWork() bool {
-	isInTransaction := f.phase == phase.Active && !f.atTransactionBoundary()
-	return f.hasMarkedWork || isInTransaction && f.Now().Sub(f.txBegan) >= longTransaction
-}
-
-func (s *Sessions) anyIsAtWork() bool {
-	for f := s.first; f != nil; f = f.next {
-		if f.isAtWork() {
-			return true
-		}
-	}
-	return false
-}
-
 func (s *Sessions) drain(m *Drain) {
 	if m.AtOnce {
 		for _, c := range s.consoles {
@@ -102,6 +66,9 @@ func (s *Sessions) drain(m *Drain) {
 			f.drain(pgerr.ShutdownLogin(), m.AtOnce)
 		case f.outlastsDrain() && !m.AtOnce:
 		default: // An earlier reason to end stays, because it does not wait for locks and cursors.
+			if f.isHeld {
+				f.releaseRequest()
+			}
 			f.drain(cmp.Or(f.ending, s.departure.shutdown), m.AtOnce)
 		}
 	})

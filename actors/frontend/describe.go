@@ -29,7 +29,7 @@ func (f *Frontend) row() ClientRow {
 			r.State = "idle"
 		}
 	}
-	r.IsAtWork = f.isAtWork()
+	r.IsAtWork = f.work().IsLong
 	r.Pinned = f.session.Pins.String()
 	r.ApplicationName = f.applicationName()
 	if f.Route != nil {
@@ -63,7 +63,7 @@ type ClientRow struct {
 	ServerUser      string
 	TLS             string            // version and cipher; "" for none
 	Pinned          string            // why it keeps its server connection between transactions; "" if it does not, and in session mode
-	IsAtWork        bool              // as DescribeWork means it
+	IsAtWork        bool              // as Work.IsLong means it
 	Replication     *lane.Replication // nil for an ordinary client
 }
 

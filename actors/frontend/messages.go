@@ -26,8 +26,12 @@ type (
 	Linger struct{ Pings *PingRefusals }
 	// MarkWork marks the sessions for which a Drain would wait now. Each loses its mark when that work is done. Nothing answers.
 	MarkWork struct{}
-	// DescribeWork asks whether any session has that mark, or a long transaction. Reply has room for every loop's answer.
-	DescribeWork struct{ Reply chan<- bool }
+	// DescribeWork asks what the sessions are doing. Reply has room for every loop's answer.
+	DescribeWork struct{ Reply chan<- Work }
+	// Hold keeps the new transactions of some clients back, from now on. It replaces an earlier one. Nothing answers.
+	Hold struct{ Clients HeldClients }
+	// ReleaseHeld lets the requests run that HoldAfterLongTransaction has kept back so far. The Hold stays in force. Nothing answers.
+	ReleaseHeld struct{}
 	// Drain ends every session with 57P01 at its next transaction boundary.
 	// AtOnce ends them wherever they are. Console sessions stay unless AtOnce.
 	Drain struct {

@@ -10,7 +10,7 @@ import (
 
 // sessionOrders are the operator's orders that act on what the clients of a loop send next.
 type sessionOrders struct {
-	// intercepts is set while there is such an order, or the process lingers. It is all that an ordinary request has to check.
+	// intercepts is set while there is such an order, or the process lingers or holds requests. It is all that an ordinary request has to check.
 	intercepts    bool
 	vacates       map[string]*Vacate      // by subject
 	reconnections map[string]reconnection // by database
@@ -24,7 +24,7 @@ const reviewPeriod = 100 * time.Millisecond
 func (s *Sessions) watchOrders() {
 	o := &s.orders
 	hasOrders := len(o.vacates) > 0 || len(o.reconnections) > 0
-	o.intercepts = hasOrders || s.departure.pings != nil
+	o.intercepts = hasOrders || s.departure.pings != nil || s.departure.heldClients != HoldNobody
 	if hasOrders && !o.review.Armed() {
 		s.Loop.SetTimer(&o.review, reviewPeriod)
 	}
@@ -51,6 +51,9 @@ func (f *Frontend) intercept(p []byte) bool {
 		if f.mustVacate(m) && f.vacatesBefore(p, m.Urgency) {
 			return true
 		}
+	}
+	if f.holdsRequest(p) {
+		return true
 	}
 	if pings := f.sessions.departure.pings; pings != nil {
 		return f.interceptsPing(p, pings, pgerr.Shutdown)

@@ -98,3 +98,24 @@ func TestWatch(t *testing.T) {
 		}
 	}
 }
+
+func TestAnotherMemberJudgesReadiness(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		offer   Offer
+		other   string
+		isReady bool
+	}{
+		{"it has all", Offer{Primaries: []string{"a"}}, "a//", true},
+		{"it is in a failover", Offer{}, "a//", true},
+		{"it has lost the primary", Offer{Lost: []string{"a"}}, "a//", false},
+		{"the other has lost it too", Offer{Lost: []string{"a"}}, "//", true},
+		{"each has lost another primary", Offer{Primaries: []string{"b"}, Lost: []string{"a"}}, "a//", true},
+		{"an event loop is stuck", Offer{Primaries: []string{"a"}, IsStuck: true}, "a//", false},
+	} {
+		received := ReadOffer(c.offer.Rows())
+		if got := received.IsReadyBeside([]Neighbour{{"itself", received}, {"other", offer(c.other)}}); got != c.isReady {
+			t.Errorf("%s: ready is %v", c.name, got)
+		}
+	}
+}

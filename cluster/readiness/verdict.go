@@ -27,8 +27,10 @@ func (d Detour) String() string {
 
 // Verdict says which clients should go to another member. It is immutable, and its zero value sends nobody away.
 type Verdict struct {
+	// Lost has the shards whose primary this member has lost while others use it, even if none of those takes logins.
+	Lost    []string
 	Detours []Detour
-	// Unready is set if one of their writers also serves everything that this member does.
+	// Unready is set if one of the detours' writers also serves everything that this member does.
 	Unready bool
 }
 
@@ -40,6 +42,7 @@ func Decide(own Offer, lost []string, neighbours []Neighbour) (v Verdict) {
 		if slices.Contains(own.Primaries, shard) { // It has come back while the others were asked.
 			continue
 		}
+		v.Lost = append(v.Lost, shard)
 		detour := Detour{Shard: shard}
 		for _, n := range neighbours {
 			if slices.Contains(n.Primaries, shard) {

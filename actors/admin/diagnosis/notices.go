@@ -28,6 +28,11 @@ func hasStandIn(d *cluster.Description) bool {
 	return d != nil && slices.ContainsFunc(d.Members, takesClients)
 }
 
+// stopsWithoutStandIn also holds if the other members are alive, but this one has found that none of them is ready.
+func (c *check) stopsWithoutStandIn() bool {
+	return c.IsDraining && (c.ServesAlone || !hasStandIn(c.Fleet))
+}
+
 // takesClients is false for this member itself.
 func takesClients(m cluster.MemberRow) bool {
 	return !m.Self && m.State == cluster.Alive && !m.Draining
@@ -41,7 +46,7 @@ func findShutdowns(c *check) {
 		}
 		return m.State == cluster.Alive && m.Draining
 	})
-	if draining == nil || c.IsDraining && !hasStandIn(c.Fleet) {
+	if draining == nil || c.stopsWithoutStandIn() {
 		return
 	}
 	f := c.found.addNotice("A shutdown is under way on " + listNames(distinct(draining)))

@@ -31,7 +31,7 @@ func findSilentParts(c *check) {
 }
 
 func findDraining(c *check) {
-	if c.IsDraining && !hasStandIn(c.Fleet) { // Otherwise it is routine, which findShutdowns reports.
+	if c.stopsWithoutStandIn() { // Otherwise it is routine, which findShutdowns reports.
 		f := c.add(ClientsWait, AboutHolders, "", "This process is draining")
 		if c.ServesAlone {
 			f.Urgency = Planned

@@ -214,28 +214,14 @@ func plain(w http.ResponseWriter, status int, body string) {
 	_, _ = io.WriteString(w, strings.Join(lines, "\n"))
 }
 
-// heartbeatLimit is how long a loop may go without a sign of life.
-const heartbeatLimit = 5 * time.Second
-
 // healthz answers 200 while every event loop gives signs of life. It asks no loop and no server: PostgreSQL being away
 // is no reason to restart the pooler.
 func (s *Server) healthz(w http.ResponseWriter, _ *http.Request) {
-	if reason := stuck(s.ops, time.Now()); reason != "" {
+	if reason := admin.StuckLoops(s.ops, time.Now()); reason != "" {
 		plain(w, http.StatusServiceUnavailable, reason+"\n")
 		return
 	}
 	plain(w, http.StatusOK, "ok\n")
-}
-
-// stuck names the loops without a sign of life, "" if there are none.
-func stuck(ops admin.Operations, now time.Time) string {
-	var reasons []string
-	for _, l := range ops.Loops() {
-		if age := now.Sub(l.Stats().Heartbeat); age > heartbeatLimit {
-			reasons = append(reasons, fmt.Sprintf("event loop %d was last seen %s ago", l.Index(), age.Round(time.Second)))
-		}
-	}
-	return strings.Join(reasons, "\n")
 }
 
 // readyz answers 200 while clients are taken and no shutdown sends them away, also while a shard has no primary:
