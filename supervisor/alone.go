@@ -46,17 +46,15 @@ func (p *parting) stopAlone() bool {
 	p.s.tree.toSessions(&frontend.Linger{})
 	p.s.tree.toSessions(&frontend.MarkWork{})
 	l.hold(frontend.HoldAfterLongTransaction)
-	switch {
-	case l.findIdleMoment():
-		l.drainLast(&frontend.Drain{})
-	case p.mustServeAlone():
+	if !l.findIdleMoment() {
+		if !p.mustServeAlone() {
+			return false
+		}
 		if !l.isCutShort {
 			p.warnOfTimeout()
 		}
-		l.drainLast(&frontend.Drain{KeepsHolders: true, EndsMarkedWork: true})
-	default:
-		return false
 	}
+	l.drainLast()
 	return true
 }
 
@@ -132,9 +130,9 @@ func (l *loneStop) awaitWork(isOver func(frontend.Work) bool) (work frontend.Wor
 }
 
 // drainLast ends the sessions. It interrupts a transaction only when drain_timeout is over, or after a further order to end.
-func (l *loneStop) drainLast(order *frontend.Drain) {
+func (l *loneStop) drainLast() {
 	l.refuseLogins()
-	l.s.tree.toSessions(order)
+	l.s.tree.toSessions(&frontend.Drain{})
 	began := time.Now()
 	mayInterrupt := func() bool { return l.isCutShort || l.hasAtMostLeft(0) || !l.describeWork().IsRunning }
 	l.await(func() bool { return serving(l.s) == 0 || time.Since(began) >= l.lastDrain() && mayInterrupt() })

@@ -89,8 +89,8 @@ func (s *Fencepost) judgeReadiness(watch *readiness.Watch) readiness.Verdict {
 	return readiness.Decide(own, lost, neighbours)
 }
 
-// findUnreadyMembers returns the boot identifiers of the members whose /readyz would fail if nobody were stopping. A member that has lost
-// a primary becomes ready when its last better neighbour sends clients away, but it serves them no better for that.
+// findUnreadyMembers returns the boot identifiers of the members that cannot take this one's clients. Their present /readyz would not tell:
+// a member that has lost a primary becomes ready when its last better neighbour sends clients away, but it serves them no better for that.
 func (s *Fencepost) findUnreadyMembers(ctx context.Context) (unready []string) {
 	offers := admin.AskOffersOfStayingMembers(ctx, s)
 	var members []readiness.Neighbour

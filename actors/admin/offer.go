@@ -21,7 +21,8 @@ const offerLimit = 2 * time.Second
 
 // offer is what this process can serve.
 func (c *Console) offer(args []string) readiness.Offer {
-	o := readiness.Offer{Lost: c.ops.Readiness().Lost, IsStuck: StuckLoops(c.ops, time.Now()) != ""}
+	isUnfit := c.ops.Draining() || StuckLoops(c.ops, time.Now()) != ""
+	o := readiness.Offer{Lost: c.ops.Readiness().Lost, IsUnfit: isUnfit}
 	sendsClientsAway := c.ops.Draining() && !c.ops.ServesAlone() && !slices.Contains(args, asIfStaying)
 	if sendsClientsAway || c.orders.IsSuspended() || c.orders.IsPaused("") {
 		return o

@@ -84,9 +84,7 @@ func (f *Frontend) outlastsDrain() bool {
 
 // reasonToEnd is for a session whose ending is set.
 func (f *Frontend) reasonToEnd() ending.Reason {
-	order := f.sessions.departure.drain
-	hasHadItsTime := order.EndsMarkedWork && f.hasMarkedWork
-	if f.isDrained() && order.KeepsHolders && !hasHadItsTime {
+	if f.isDrained() && f.sessions.departure.drain.KeepsHolders {
 		return ending.Drain
 	}
 	return ending.Order

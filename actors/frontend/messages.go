@@ -38,8 +38,6 @@ type (
 		AtOnce bool
 		// KeepsHolders spares a client for as long as it has an advisory lock or a held cursor.
 		KeepsHolders bool
-		// EndsMarkedWork makes an exception for the holders that have been waited for since MarkWork.
-		EndsMarkedWork bool
 	}
 	// DescribeDrained asks how many sessions a Drain has ended. Reply has room for every loop's answer.
 	DescribeDrained struct{ Reply chan<- map[Application]int }

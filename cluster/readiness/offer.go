@@ -10,16 +10,18 @@ type Offer struct {
 
 	// The remaining fields let another member judge this one's readiness. Versions up to 0.6 do not send them.
 
-	Lost    []string // as in its latest Verdict
-	IsStuck bool     // whether an event loop gives no sign of life
+	Lost []string // as in its latest Verdict
+	// IsUnfit is set if the member is stopping, or if one of its event loops gives no sign of life.
+	IsUnfit bool
 }
 
-// stuckWord stands for IsStuck in an answer.
-const stuckWord = "stuck"
+// unfitWord stands for IsUnfit in an answer.
+const unfitWord = "unfit"
 
-// IsReadyBeside reports whether the /readyz of the member that makes this offer returns 200, if these members take logins.
+// IsReadyBeside reports whether a stopping member can count on the one that makes this offer. That is so if the latter stays, and its
+// /readyz returns 200 while these members take logins.
 func (o Offer) IsReadyBeside(members []Neighbour) bool {
-	return !o.IsStuck && !Decide(o, o.Lost, members).Unready
+	return !o.IsUnfit && !Decide(o, o.Lost, members).Unready
 }
 
 // covers reports whether o serves everything that other does.
@@ -33,11 +35,11 @@ func includes(all, some []string) bool {
 
 // Rows is the offer as an answer to another member.
 func (o Offer) Rows() [][]string {
-	var faults []string
-	if o.IsStuck {
-		faults = []string{stuckWord}
+	var flags []string
+	if o.IsUnfit {
+		flags = []string{unfitWord}
 	}
-	return [][]string{o.Primaries, o.Standbys, o.Closed, o.Lost, faults}
+	return [][]string{o.Primaries, o.Standbys, o.Closed, o.Lost, flags}
 }
 
 // ReadOffer reads what Rows wrote. A later version may add rows. An answer with too few offers nothing.
@@ -48,7 +50,7 @@ func ReadOffer(rows [][]string) Offer {
 	o := Offer{Primaries: rows[0], Standbys: rows[1], Closed: rows[2]}
 	if len(rows) >= 5 {
 		o.Lost = rows[3]
-		o.IsStuck = slices.Contains(rows[4], stuckWord)
+		o.IsUnfit = slices.Contains(rows[4], unfitWord)
 	}
 	return o
 }

@@ -111,7 +111,7 @@ func TestAnotherMemberJudgesReadiness(t *testing.T) {
 		{"it has lost the primary", Offer{Lost: []string{"a"}}, "a//", false},
 		{"the other has lost it too", Offer{Lost: []string{"a"}}, "//", true},
 		{"each has lost another primary", Offer{Primaries: []string{"b"}, Lost: []string{"a"}}, "a//", true},
-		{"an event loop is stuck", Offer{Primaries: []string{"a"}, IsStuck: true}, "a//", false},
+		{"it is stopping or stuck", Offer{Primaries: []string{"a"}, IsUnfit: true}, "a//", false},
 	} {
 		received := ReadOffer(c.offer.Rows())
 		if got := received.IsReadyBeside([]Neighbour{{"itself", received}, {"other", offer(c.other)}}); got != c.isReady {
