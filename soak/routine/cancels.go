@@ -25,7 +25,7 @@ const (
 // runCancels is a session that cancels its own statements. It sends the cancels to the balancer, so most of them reach another member.
 func (l *lab) runCancels(ctx context.Context, c *client, conn *pgx.Conn) error {
 	for ctx.Err() == nil {
-		if err := l.cancelNap(ctx, c, conn.PgConn()); err != nil {
+		if err := l.cancelNapSafely(ctx, c, conn); err != nil {
 			return err
 		}
 		l.record.beginGap(c)
@@ -40,6 +40,22 @@ func (l *lab) runCancels(ctx context.Context, c *client, conn *pgx.Conn) error {
 		}
 	}
 	return nil
+}
+
+// cancelNapSafely opens a transaction if drain_timeout might interrupt a nap whose cancel is lost. The nap cannot have committed then.
+func (l *lab) cancelNapSafely(ctx context.Context, c *client, conn *pgx.Conn) error {
+	if !l.record.allStopWithin(napSeconds*time.Second + lastDrain) {
+		return l.cancelNap(ctx, c, conn.PgConn())
+	}
+	l.record.beginGap(c)
+	if _, err := conn.Exec(ctx, "BEGIN"); err != nil {
+		return err
+	}
+	if err := l.cancelNap(ctx, c, conn.PgConn()); err != nil {
+		return err
+	}
+	_, err := conn.Exec(ctx, "ROLLBACK")
+	return err
 }
 
 // cancelNap returns an error if the session cannot go on.

@@ -61,14 +61,14 @@ func TestGapsBesideTheDirectClient(t *testing.T) {
 			s.beginGap(s.clientOf(pools.HikariCP))
 			s.starve(s.clientOf(pools.PsycopgPool), 10*time.Second)
 		}},
-		{"a report may be cut twice at the exits", "11.1 s", func(s *timedSample) {
+		{"a report may be held before the exits", "10.1 s", func(s *timedSample) {
 			s.noteAllStop(time.Now())
 			for _, c := range []*client{s.configured, s.defaults} {
 				c.name = reportsName
 				c.ownTime = 3 * time.Second
 			}
 			s.starve(s.defaults, 100*time.Millisecond)
-			s.starve(s.configured, 14*time.Second)
+			s.starve(s.configured, 13*time.Second)
 		}},
 		{"psycopg_pool sleeps for too long", "11.0 s", func(s *timedSample) {
 			s.noteAllStop(time.Now())

@@ -52,6 +52,9 @@ func (l *lab) drive(ctx context.Context, a *application) {
 	random := rand.New(rand.NewPCG(l.options.Seed, uint64(a.number)))
 	defer l.record.endGap(a.client)
 	for ctx.Err() == nil {
+		if a.isSlow() {
+			l.awaitTimeFor(ctx, a.client)
+		}
 		l.takeTurn(ctx, a, random)
 		a.turns.Add(1)
 		pause(ctx, time.Duration(random.Int64N(int64(2*meanPause))))
@@ -107,12 +110,12 @@ func uninterrupted(ctx context.Context) (context.Context, context.CancelFunc) {
 func pause(ctx context.Context, d time.Duration) { poll.At(time.Now().Add(d), ctx.Done()) }
 
 // awaitTurns lets every client work for a while. A pool then has found its broken connections, so their failures count for the
-// step that broke them. The reports would take too long, and their pools check an idle connection.
+// step that broke them. The slow clients would take too long, and they find a broken connection at once.
 func (l *lab) awaitTurns(ctx context.Context) {
 	goals := map[*client]int64{}
 	for _, c := range l.record.clients {
 		isRunning := !c.isBystander && !c.isStopped
-		if isRunning && c.name != reportsName {
+		if isRunning && !c.isSlow() {
 			goals[c] = c.turns.Load() + settlingTurns
 		}
 	}

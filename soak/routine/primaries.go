@@ -29,7 +29,7 @@ func (l *lab) switchOver(ctx context.Context, next *pgcluster.Node) {
 	old := l.cluster.Primary()
 	console := l.members[l.random.IntN(len(l.members))].openConsole()
 	defer console.Close()
-	longestWork := max(jobTurns*workerPause, l.options.ReportTime)
+	longestWork := max(jobTurns*workerPause, slowWriteTime, l.options.ReportTime)
 	l.record.pauseUntil(time.Now().Add(longestWork))
 	console.OnNotice = func(_ *pgconn.PgConn, notice *pgconn.Notice) {
 		if strings.Contains(notice.Message, "are paused at every member") {

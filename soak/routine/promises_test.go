@@ -3,6 +3,8 @@ package routine
 import (
 	"testing"
 	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
 )
 
 func TestExcusesWhenAllProcessesStop(t *testing.T) {
@@ -37,6 +39,22 @@ func TestExcusesWhenAllProcessesStop(t *testing.T) {
 			s.noteAllStarted()
 			s.takeLock()
 		}},
+	})
+}
+
+func TestNoPlannedStepExcusesAnUnknownOutcome(t *testing.T) {
+	unknown := &pgconn.PgError{Code: "08007"}
+	checkScenes(t, sparesConfigured, []scene{
+		{"at the exit", "08007", func(s *timedSample) {
+			s.noteAllStop(time.Now())
+			s.addRequest(s.configured, unknown)
+		}},
+		{"a pool with its defaults", "08007", func(s *timedSample) { s.addRequest(s.defaults, unknown) }},
+		{"a worker", "08007", func(s *timedSample) { s.addDisconnect(s.configured, unknown) }},
+		{"a worker's ordinary end", "", func(s *timedSample) { s.addDisconnect(s.configured, &pgconn.PgError{Code: "57P01"}) }},
+	})
+	checkScenes(t, sparesNobody, []scene{
+		{"in a failover", "", func(s *timedSample) { s.addRequest(s.configured, unknown) }},
 	})
 }
 

@@ -145,7 +145,7 @@ func (s *stage) addFailure(c *client, err error, isExcused bool) {
 	message := strings.Join(strings.Fields(err.Error()), " ")
 	failure := fmt.Sprintf("%s %s", time.Now().UTC().Format("15:04:05.000"), message)
 	t := s.tallies[c]
-	if isExcused {
+	if isExcused && !s.promise.forbids(err) {
 		t.excused = append(t.excused, failure)
 	} else {
 		t.failures = append(t.failures, failure)
@@ -153,11 +153,11 @@ func (s *stage) addFailure(c *client, err error, isExcused bool) {
 	s.tallies[c] = t
 }
 
-// addDisconnect records that a worker's session has ended. That is a failure only in a stage that stops no process.
+// addDisconnect records that a worker's session has ended. As a rule, that is a failure only in a stage that stops no process.
 func (r *record) addDisconnect(c *client, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.current().promise.keepsSessionOf(c) {
+	if p := r.current().promise; p.keepsSessionOf(c) || p.forbids(err) {
 		r.current().addRequest(c, err)
 	}
 }
@@ -196,6 +196,14 @@ func (r *record) noteAllStop(exitsFrom time.Time) {
 	defer r.mu.Unlock()
 	r.allAreStopping = true
 	r.current().exitsFrom = exitsFrom
+}
+
+// allStopWithin reports whether every process is being stopped, and has at most this time left for the holders of advisory locks.
+func (r *record) allStopWithin(rest time.Duration) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	deadlines := r.current().lockDeadlines
+	return r.allAreStopping && len(deadlines) > 0 && time.Until(deadlines[len(deadlines)-1]) <= rest
 }
 
 // noteAllStarted ends what noteAllStop has begun.

@@ -13,8 +13,9 @@ import (
 // A worker keeps one connection, which it never checks, and reconnects when that ends.
 
 const (
-	listenerName = "listener"
-	workerPause  = 100 * time.Millisecond
+	listenerName  = "listener"
+	cancellerName = "canceller"
+	workerPause   = 100 * time.Millisecond
 )
 
 // session uses a connection until ctx ends or the connection fails.
@@ -23,8 +24,9 @@ type session func(ctx context.Context, c *client, conn *pgx.Conn) error
 func (l *lab) startWorkers(ctx context.Context) {
 	l.startWorker(ctx, listenerName, l.listen)
 	l.startWorker(ctx, "lock job", l.runJobs)
+	l.startWorker(ctx, slowWriterName, l.runSlowWrites)
 	if !l.options.PgBouncer { // They are not set up as peers.
-		l.startWorker(ctx, "canceller", l.runCancels)
+		l.startWorker(ctx, cancellerName, l.runCancels)
 	}
 }
 
@@ -32,6 +34,9 @@ func (l *lab) startWorkers(ctx context.Context) {
 func (l *lab) startWorker(ctx context.Context, name string, work session) {
 	for _, r := range l.routes() {
 		c := l.record.addClient(name, r, true)
+		if name == slowWriterName {
+			c.ownTime = slowWriteTime
+		}
 		l.load.Go(func() { l.runSessions(ctx, c, work) })
 	}
 }
