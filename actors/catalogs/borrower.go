@@ -48,7 +48,7 @@ func (r *reader) borrow(ctx context.Context, self actor.Context, b *borrower) (*
 			return nil, d.err
 		}
 		return newBorrowed(ctx, func(m any) { root.Send(pid, m) }, deliveries)
-	case <-time.After(2 * checkoutLimit): // the pool is gone
+	case <-time.After(2 * checkoutLimit): // the lane has failed with the request
 	case <-r.shutdown:
 	}
 	return nil, errNoAnswer
@@ -63,7 +63,7 @@ type borrower struct {
 	root       *actor.RootContext
 
 	checkout  lane.Checkout
-	isWaiting bool // for the answer to checkout
+	isWaiting bool // for the lane's answer
 	backend   *backend.Backend
 	// next is what the reader gets once isAskedFor is set.
 	next       delivery
@@ -75,14 +75,16 @@ func (b *borrower) Receive(ctx actor.Context) {
 	switch m := ctx.Message().(type) {
 	case *actor.Started:
 		b.root = ctx.ActorSystem().Root
+		ctx.Watch(b.pool.Lane)
 		b.checkOut(ctx.Self())
 	case *lane.Granted:
 		b.granted(m.Backend)
 	case *lane.Refused:
-		b.isWaiting = false
-		b.deliveries <- delivery{err: m.Err}
+		b.fail(m.Err)
 	case *lane.NoneIdle:
-		b.deliveries <- delivery{err: errNoneIdle}
+		b.fail(errNoneIdle)
+	case *actor.Terminated:
+		b.fail(errNoAnswer)
 	case *lane.Superseded:
 		b.ServerLost(pgerr.Superseded(m.Why))
 	case sendQuery:
@@ -96,14 +98,24 @@ func (b *borrower) Receive(ctx actor.Context) {
 	case giveBack:
 		b.giveBack()
 	case *actor.Stopping:
-		if b.isWaiting {
+		ctx.Unwatch(b.pool.Lane)
+		if b.isWaiting && b.idleAt == "" {
 			b.root.Send(b.pool.Lane, &lane.Abandon{Checkout: &b.checkout})
 		}
 		b.giveBack()
 	}
 }
 
+// fail tells the reader that it gets no connection, unless it has had its answer.
+func (b *borrower) fail(err error) {
+	if b.isWaiting {
+		b.isWaiting = false
+		b.deliveries <- delivery{err: err}
+	}
+}
+
 func (b *borrower) checkOut(self *actor.PID) {
+	b.isWaiting = true
 	if b.idleAt != "" {
 		b.root.Send(b.pool.Lane, &lane.Borrow{From: self, Host: b.idleAt})
 		return
@@ -111,22 +123,22 @@ func (b *borrower) checkOut(self *actor.PID) {
 	b.checkout = lane.Checkout{From: self, Target: b.pool.Target, IsOptional: true}
 	b.checkout.Enqueued = b.pool.Loop.Clock().Now()
 	b.checkout.Deadline = b.checkout.Enqueued.Add(checkoutLimit)
-	b.isWaiting = true
 	b.root.Send(b.pool.Lane, &b.checkout)
 }
 
 func (b *borrower) granted(granted *backend.Backend) {
 	switch {
+	case !b.isWaiting: // The lane has stopped, and its connections are closed.
 	case granted.Resting():
 		b.isWaiting = false
 		b.backend = granted
 		granted.Serve(b, nil)
 		b.deliveries <- delivery{}
-	case b.isWaiting: // it has died while the grant was on its way
+	case b.idleAt == "": // it has died while the grant was on its way
 		b.root.Send(b.pool.Lane, &lane.Spoiled{Backend: granted, Checkout: &b.checkout})
 	default:
 		b.root.Send(b.pool.Lane, &lane.Return{Backend: granted, Condition: pool.Broken})
-		b.deliveries <- delivery{err: errNoneIdle}
+		b.fail(errNoneIdle)
 	}
 }
 

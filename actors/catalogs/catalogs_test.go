@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/asynkron/protoactor-go/actor"
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/backend"
 	"fencepost/internal/catalog/watch"
+	"fencepost/internal/eventloop"
 	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/try"
 	"fencepost/test/kit/actortest"
@@ -47,4 +50,28 @@ func TestEveryReadEndsItsTicket(t *testing.T) {
 			t.Errorf("%s: %v, want %v", c.database, err, c.want)
 		}
 	}
+}
+
+func TestReadEndsWithItsLane(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		loops, err := eventloop.NewGroup(eventloop.Options{Kind: eventloop.Portable, Loops: 1})
+		try.Must(t, err)
+		root := actortest.NewSystem().Root
+		parent := root.Spawn(Props(&Catalogs{Log: zerolog.Nop()}))
+		silentLane := root.Spawn(actor.PropsFromFunc(func(actor.Context) {}))
+		for _, state := range []string{"stopping", "gone"} {
+			registry := watch.NewRegistry(time.Hour, zerolog.Nop())
+			ticket, _ := registry.Watch("main", "app").Take(time.Now(), "db1")
+			root.Send(parent, &Read{Ticket: ticket, Pool: Pool{Lane: silentLane, Loop: loops.Loop(0)}, MustBorrow: true})
+			synctest.Wait()
+			root.Stop(silentLane)
+			time.Sleep(time.Second)
+			if registry.Failed.Load() != 1 {
+				t.Errorf("the reader still waits for a lane that was %s", state)
+			}
+		}
+		try.Must(t, root.PoisonFuture(parent).Wait())
+		loops.Stop()
+		time.Sleep(2 * time.Second) // The actor system throttles dead letters with a timer.
+	})
 }
