@@ -43,6 +43,10 @@ const (
 	resetting
 )
 
+// OwnQueryLimit is how long a pooled connection may take to answer a query of Fencepost's own before it is closed. It is long because
+// a slow server is often a full one, where another program would take the place (docs/dev/decisions/0070-own-queries-ignore-defaults.md).
+const OwnQueryLimit = 30 * time.Second
+
 var errNotAtRest = errors.New("the server connection did not become idle in time after its client disconnected")
 
 func (b *Backend) startCleaning(m *Clean) {
@@ -64,7 +68,9 @@ func (b *Backend) startCleaning(m *Clean) {
 	mustFinish := b.holding.abandoned.CommitsInSteps && !b.holding.wantsCancel
 	b.clean.cancels = m.Cancel || b.deps.CancelVanished() && !mayFinish && !mustFinish
 	switch {
-	case b.conversation.Outstanding() == 0, b.holding.standIn.isStopped:
+	case b.conversation.Outstanding() == 0:
+		b.loop.SetTimer(&b.cleanLimit, OwnQueryLimit)
+	case b.holding.standIn.isStopped:
 		b.loop.SetTimer(&b.cleanLimit, m.Limit)
 	case b.clean.cancels:
 		b.beginCancels()
@@ -197,9 +203,12 @@ func (b *Backend) cleanNext() {
 	}
 }
 
+// IsResetting reports whether a cleaning waits for its ROLLBACK or its reset query, and so for no request of the last holder.
+func (b *Backend) IsResetting() bool { return b.phase == cleaning && b.clean.step != draining }
+
 func (b *Backend) request(sql string) {
 	b.prepareDiscard(sql)
-	b.loop.SetTimer(&b.cleanLimit, b.clean.limit)
+	b.loop.SetTimer(&b.cleanLimit, OwnQueryLimit)
 	b.conversation.Sent(wire.MsgQuery)
 	b.conn.Write(wire.AppendQuery(nil, sql))
 }

@@ -273,7 +273,7 @@ func TestCleanGivesUp(t *testing.T) {
 				began := time.Now()
 				r.system.Root.Send(r.pid, &backend.Clean{Limit: 2 * time.Second, Patient: patient})
 				hear[*backend.Lost](r)
-				if took := time.Since(began); took > 10*time.Second {
+				if took := time.Since(began); took > backend.OwnQueryLimit+time.Second {
 					t.Errorf("it took %v", took)
 				}
 			})

@@ -14,7 +14,8 @@ import (
 type (
 	// Clean brings a backend that its last holder left behind to rest and makes it fit for the next one: pending
 	// answers are read and dropped, an open COPY is failed, an open transaction rolled back, and Reset is run if
-	// not empty. Answered by Cleaned, or by Lost when it takes longer than Limit. A statement that is not cancelled has no limit.
+	// not empty. Answered by Cleaned, or by Lost when a cancelled statement takes longer than Limit to end, or a query of the
+	// cleaning takes longer than OwnQueryLimit. A statement that is not cancelled has no limit.
 	Clean struct {
 		Reset string
 		// Shared: Reset runs behind the removal of a transaction's leftovers, and not in its place (server_reset_query_always).

@@ -7,6 +7,7 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
+	"fencepost/actors/backend"
 	"fencepost/internal/catalog"
 	"fencepost/internal/side"
 )
@@ -18,14 +19,12 @@ const (
 	// and on a server that is short of CPU it needs tens of milliseconds.
 	idleTries = 20
 	idlePause = 5 * time.Millisecond
-	// checkLimit bounds the wait of a client that needs the connection. The pool then replaces it.
-	checkLimit = time.Second
 )
 
 // checkOnIdleConnection reports whether a connection of the pool shows that last is unchanged, and the server's time for that.
 func (r *reader) checkOnIdleConnection(self actor.Context, last *catalog.Catalog) (isUnchanged bool, took time.Duration) {
 	options := r.Ticket.Options()
-	ctx, cancel := context.WithTimeout(r.ctx, checkLimit)
+	ctx, cancel := context.WithTimeout(r.ctx, backend.OwnQueryLimit)
 	defer cancel()
 	conn, err := r.borrowIdle(ctx, self)
 	if err != nil {

@@ -18,6 +18,8 @@ type fence struct {
 	epoch    uint64
 	began    time.Time      // when the checkout began to wait for this backend, also if it is asked again
 	deadline time.Time      // of the checkout it was begun for, or grant.Limit after began
+	closeAt  time.Time      // when the connection is given up
+	isSlow   bool           // it was counted as FenceSlow
 	co       *Checkout      // nil: it waits elsewhere, or has left
 	check    *backend.Fence // server_check_query takes the place of the question; nil: it does not
 	brief    bool           // see grant.Brief
@@ -72,9 +74,11 @@ func (e *entry) isStillProven() bool {
 // ask fences a backend for the checkout that is to get it.
 func (e *entry) ask(co *Checkout, check *backend.Fence, brief bool) {
 	now := e.hp.lane.loop.Now()
-	f := &fence{began: now, deadline: co.Deadline.Time(), co: co, check: check, brief: brief}
+	f := &fence{began: now, deadline: co.Deadline.Time(), closeAt: now.Add(grant.Limit), co: co, check: check, brief: brief}
 	if co.Deadline == 0 {
-		f.deadline = now.Add(grant.Limit)
+		f.deadline = f.closeAt
+	} else if f.deadline.After(f.closeAt) {
+		f.closeAt = f.deadline
 	}
 	e.sendFence(f)
 }
@@ -195,6 +199,18 @@ func (hp *hostPool) unfence(which func(*entry) bool) (taken []*Checkout) {
 	return taken
 }
 
+// noteSlowFence counts and logs, once, a fence that has outlasted its deadline. A checkout that came just before its deadline says
+// nothing about the server.
+func (e *entry) noteSlowFence(now time.Time) {
+	l, f := e.hp.lane, e.fence
+	if f.isSlow || now.Before(f.deadline) || now.Sub(f.began) < grant.Patience {
+		return
+	}
+	f.isSlow = true
+	l.stats.Fences[FenceSlow]++
+	l.deps.Log.Info().Str("pool", l.name()).Uint64("backend", e.b.ID()).Str("host", e.hp.host).Dur("after", now.Sub(f.began)).Msg("fence unanswered")
+}
+
 // tickFences looks at the fences that have no answer. They are collected first: handling one may end another (a
 // checkout that is released is granted, and fenced, somewhere else).
 func (l *Lane) tickFences() {
@@ -216,13 +232,12 @@ func (l *Lane) tickFences() {
 			continue // a step below has ended it
 		}
 		co := f.co
-		switch grant.Unanswered(now, f.began, f.deadline, co != nil) {
+		e.noteSlowFence(now)
+		switch grant.Unanswered(now, f.began, f.deadline, f.closeAt, co != nil) {
 		case grant.GiveUp:
 			// The backend goes first, without its checkout: the refusal below is its answer, and it must not be granted
 			// something in between.
 			e.endFence()
-			l.stats.Fences[FenceSlow]++
-			l.deps.Log.Info().Str("pool", l.name()).Uint64("backend", e.b.ID()).Str("host", e.hp.host).Dur("after", now.Sub(f.began)).Msg("fence unanswered")
 			e.closeUnfit(nil, "it did not answer its primary check")
 			switch {
 			case co == nil:

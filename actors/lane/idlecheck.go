@@ -9,7 +9,8 @@ import (
 // This file checks a connection that was idle for server_check_delay, before a client's request is risked on it. A NAT or a firewall
 // may have forgotten the connection, and then answers with a reset or not at all. The check travels as a fence (fencing.go).
 
-// emptyCheckLimit is how long a connection keeps its place in the pool without answering an empty query.
+// emptyCheckLimit is how long a connection keeps its place in the pool without answering an empty query. It is far below
+// backend.OwnQueryLimit, because the server has no work to do, and clients wait for as long if a NAT has forgotten the whole pool.
 const emptyCheckLimit = 5 * time.Second
 
 // checkIdle sends server_check_query to a backend that it is a checkout's turn to get.
@@ -17,8 +18,11 @@ func (e *entry) checkIdle(co *Checkout) {
 	l := e.hp.lane
 	now := l.loop.Now()
 	e.ask(co, l.spec.Check, false)
-	if limit := now.Add(emptyCheckLimit); l.spec.Check.Query == "" && limit.Before(e.fence.deadline) {
-		e.fence.deadline = limit
+	if l.spec.Check.Query == "" {
+		e.fence.closeAt = now.Add(emptyCheckLimit)
+		if e.fence.closeAt.Before(e.fence.deadline) {
+			e.fence.deadline = e.fence.closeAt
+		}
 	}
 	// Connections are forgotten together. After one late check the checkout has all others checked at once, and takes the first that answers.
 	if now.Sub(e.hp.checkWasLate) < grant.Patience {

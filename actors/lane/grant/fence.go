@@ -42,7 +42,7 @@ func After(f Fenced) Next {
 }
 
 // Patience is how long a checkout stays with a connection that does not answer its fence before it may take another one;
-// Limit how long such a connection is kept where the checkout has no deadline.
+// Limit how long such a connection is kept at least. On a full server, another program would take its place.
 const (
 	Patience = time.Second
 	Limit    = 30 * time.Second
@@ -56,7 +56,7 @@ const (
 	Wait    Overdue = iota // there is time
 	Release                // the checkout may take another connection, this one goes on being asked
 	Refuse                 // the deadline is over: the checkout is refused, this one goes on being asked, or the next would begin with a login again
-	GiveUp                 // likewise, and the connection had its time: it is closed
+	GiveUp                 // the connection had its time: it is closed
 )
 
 var overdueNames = [...]string{"wait", "release", "refuse", "give up"}
@@ -64,12 +64,12 @@ var overdueNames = [...]string{"wait", "release", "refuse", "give up"}
 func (o Overdue) String() string { return overdueNames[o] }
 
 // Unanswered says what becomes of a fence that was begun at began and has no answer yet. deadline is that of the checkout it was
-// begun for (began + Limit if that has none); waiting is whether it still waits for this connection.
-func Unanswered(now, began, deadline time.Time, waiting bool) Overdue {
-	switch over := !now.Before(deadline); {
-	case over && now.Sub(began) >= Patience:
+// begun for (began + Limit if that has none); waiting is whether it still waits for this connection. The connection is kept until closeAt.
+func Unanswered(now, began, deadline, closeAt time.Time, waiting bool) Overdue {
+	switch {
+	case !now.Before(closeAt):
 		return GiveUp
-	case over && waiting:
+	case waiting && !now.Before(deadline):
 		return Refuse
 	case waiting && now.Sub(began) >= Patience:
 		return Release

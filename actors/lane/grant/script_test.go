@@ -61,7 +61,8 @@ func (s *scene) line(w *script.Words) []string {
 		f.Worth = worth
 		return []string{fmt.Sprintf("%s (%s: %s)", After(f), worth, why)}
 	case "unanswered":
-		return []string{Unanswered(at(w, "for", 0), script.Start, at(w, "deadline", int(Limit/time.Millisecond)), w.Has("waiting")).String()}
+		limit := int(Limit / time.Millisecond)
+		return []string{Unanswered(at(w, "for", 0), script.Start, at(w, "deadline", limit), script.Start.Add(Limit), w.Has("waiting")).String()}
 	default:
 		w.T.Fatalf("unknown verb %q", w.Verb)
 	}

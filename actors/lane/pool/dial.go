@@ -12,7 +12,7 @@ func (m *Machine) wanted(now mono.Time) int {
 		return 0
 	}
 	n := 0
-	if w := m.waiters.n - m.counts[Dialling] - len(m.idle) - m.lent(); w > 0 {
+	if w := m.waiters.n - m.counts[Dialling] - len(m.idle) - m.lent(now); w > 0 {
 		n = w
 	}
 	keep := m.warm

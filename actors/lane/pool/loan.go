@@ -2,9 +2,13 @@ package pool
 
 import (
 	"slices"
+	"time"
 
 	"fencepost/internal/mono"
 )
+
+// loanPatience is how long a waiter counts on a lent backend.
+const loanPatience = time.Second
 
 // loan is the lease of an idle backend for a short query of Fencepost's own. The pool must keep the size that its clients give it. So a
 // waiter counts on that backend instead of opening another, and the loan does not restart its idle timeout.
@@ -26,9 +30,12 @@ func (m *Machine) Lend(now mono.Time) *Slot {
 	return s
 }
 
+// IsLent reports whether Lend has leased the backend, and Return has not come yet.
+func (m *Machine) IsLent(s *Slot) bool { return s == m.loan.slot }
+
 // lent is the number of backends that will soon be back from a loan.
-func (m *Machine) lent() int {
-	if m.loan.slot == nil {
+func (m *Machine) lent(now mono.Time) int {
+	if m.loan.slot == nil || now.Sub(m.loan.slot.since) >= loanPatience {
 		return 0
 	}
 	return 1
