@@ -70,6 +70,8 @@ type Target struct {
 	// Params go into the startup packet. Connect, if not nil, runs behind the login.
 	Params  map[string]string
 	Connect *ConnectQuery
+	// Keepalives, if not nil, adds TCP keepalives to Params.
+	Keepalives *Keepalives
 	// Catalog, if not nil, is that of the database: the login finds out its Origin and what is Triggered.
 	Catalog *watch.Watch
 	// SamplesFunctions says that the pool's sessions use the catalog, so that the login should give it hints.
@@ -151,6 +153,13 @@ func (d ServerDialer) Dial(ctx context.Context, t Target) (*Login, error) {
 }
 
 func dialHost(ctx context.Context, t Target) (*Login, error) {
+	if t.Keepalives != nil {
+		return t.Keepalives.dial(ctx, t)
+	}
+	return logIn(ctx, t)
+}
+
+func logIn(ctx context.Context, t Target) (*Login, error) {
 	t.TLS = t.TLS.For(t.Name, t.Host)
 	c, err := connect(ctx, t)
 	if err != nil {

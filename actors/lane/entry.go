@@ -54,6 +54,8 @@ type entry struct {
 	arrived bool      // from another loop, and no checkout has had its turn since
 	served  bool      // a client has had it for more than its login
 	outside bool      // it is in hostPool.outside, and the machine has forgotten its slot
+
+	wantedKeepalives bool // what hostPool.wantsKeepalives said when its login began
 }
 
 // entryState is what has become of the connection of an entry, as far as the shard was told.
@@ -153,6 +155,9 @@ func (e *entry) target() backend.Target {
 		TLS: l.spec.TLS, Name: l.spec.Shard.NameOf(hp.host), Hosts: l.spec.Hosts, Params: l.spec.Params, Connect: l.spec.Connect, Catalog: l.spec.Catalog,
 		SamplesFunctions: l.spec.SamplesFunctions, Refusals: &l.spec.Shard.Refusals, Need: hp.need(),
 		PresentSource: e.presentSource()}
+	if e.wantedKeepalives {
+		target.Keepalives = &l.keepalives
+	}
 	if !l.view.Static {
 		target.Identify, target.Lost, target.Doubt = !l.key.Physical(), l.unsettled.lossRaiser(e), l.unsettled.hintRaiser(e)
 		target.StoodStill = func(writes bool) bool { return e.shard.Current().Holds(writes) }
@@ -180,7 +185,7 @@ func (e *entry) hostState() backend.HostState {
 // dial spawns a backend, which logs in to the host.
 func (hp *hostPool) dial(s *pool.Slot) {
 	l := hp.lane
-	e := cacheline.New(entry{hp: hp, shard: l.spec.Shard, slot: s, dialled: l.loop.Now()})
+	e := cacheline.New(entry{hp: hp, shard: l.spec.Shard, slot: s, dialled: l.loop.Now(), wantedKeepalives: hp.wantsKeepalives()})
 	id := l.deps.NextID()
 	l.stats.Dials++
 	hp.reportLogins()

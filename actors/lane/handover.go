@@ -74,7 +74,8 @@ func (s *sibling) give(e *entry, to *sibling) bool {
 		return false
 	}
 	p := &parcel{Parcel: packed, slot: *e.slot, view: l.view, spec: l.spec, writers: hp.writers,
-		entry: entry{shard: e.shard, b: packed.Backend, state: e.state, proof: e.known(), counted: e.counted, served: e.served, arrived: true}}
+		entry: entry{shard: e.shard, b: packed.Backend, state: e.state, proof: e.known(), counted: e.counted, served: e.served, arrived: true,
+			wantedKeepalives: e.wantedKeepalives}}
 	s.own(p, -1)
 	effects := hp.machine.Step(mono.Of(now), pool.Left{Slot: e.slot})
 	e.slot.Owner = nil

@@ -57,6 +57,21 @@ func (w *watched) isSilent() bool {
 	}
 }
 
+// HasMark reports whether this member's monitor took its mark at its last login to a host. No other pooler is in between then.
+func (s *Shard) HasMark(host string) bool {
+	_, isMarked := s.marked.Load(host)
+	return isMarked
+}
+
+func (a *decider) noteMark(m *monitor.State) {
+	switch {
+	case m.LacksMark:
+		a.cfg.Shard.marked.Delete(string(m.Host))
+	case m.Kind == monitor.Up && a.cfg.Mark != 0:
+		a.cfg.Shard.marked.Store(string(m.Host), true)
+	}
+}
+
 // tellMarking tells the fleet if a server that this member uses would not show its mark.
 func (a *decider) tellMarking() {
 	var lacksMark, isRejected, isAdmitted bool

@@ -212,6 +212,7 @@ func (a *decider) reconcileMonitors(now time.Time) {
 		if !list.has(h) {
 			a.stopMonitor(now, h, w)
 			delete(hosts, h)
+			a.cfg.Shard.marked.Delete(string(h))
 			if a.conns.none(h) {
 				a.assess(now, health.HostGone{Host: h})
 			}

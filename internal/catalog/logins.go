@@ -28,6 +28,8 @@ const (
 	triggerHash = `hashtextextended(replace(pg_get_functiondef(evtfoid), '"', ''), oid::int8)`
 	// permittedRole marks defaults with a role that the user may take. A login goes on without that role if it may not.
 	permittedRole = "+"
+	// keepaliveDefaults marks defaults with one of the tcp_keepalives settings.
+	keepaliveDefaults = "~"
 
 	loginOID      = `to_regrole(quote_ident(session_user))::oid`
 	loginTriggers = events + ` AND evtevent = 'login'`
@@ -49,7 +51,8 @@ var (
 
 	// ownDefaults has at most four rows, which an index finds however many roles there are.
 	ownDefaults = `SELECT concat(setrole, ':', ` + defaultsHash + `, (SELECT '` + permittedRole + `' FROM unnest(setconfig) AS item` +
-		` WHERE CASE WHEN starts_with(item, 'role=') THEN ` + state.MayTake(`to_regrole(quote_ident(substr(item, 6)))::oid`) + ` END LIMIT 1))` +
+		` WHERE CASE WHEN starts_with(item, 'role=') THEN ` + state.MayTake(`to_regrole(quote_ident(substr(item, 6)))::oid`) + ` END LIMIT 1),` +
+		` CASE WHEN strpos(concat(setconfig), 'tcp_keepalives_') > 0 THEN '` + keepaliveDefaults + `' END)` +
 		` FROM pg_db_role_setting WHERE setdatabase = ANY (ARRAY[0, d.oid]) AND setrole = ANY (ARRAY[0, (SELECT ` + loginOID + `)])`
 	// defaultsPart has two arrays with this login's words of loginSettings. It has a row even while a standby replays a rename of the database.
 	defaultsPart = `SELECT 'defaults', datallowconn, datconnlimit >= 0, ARRAY(` + ownDefaults + `),` +
@@ -115,6 +118,8 @@ type Login struct {
 	HidesWarnings bool
 	// HasConnectionLimit says that the user or the database has a CONNECTION LIMIT.
 	HasConnectionLimit bool
+	// SetsKeepalives says that ALTER ROLE … SET or ALTER DATABASE … SET gives the session one of the tcp_keepalives settings.
+	SetsKeepalives bool
 	// HasFDW says that the database has postgres_fdw, and CanDisconnectFDW that the user can close its remote sessions.
 	HasFDW, CanDisconnectFDW bool
 	// LacksUserMapping says that UserMappingQuery has found no way for the user to open a remote session.
@@ -172,9 +177,10 @@ func ReadLogin(rows [][][]byte, trip RoundTrip) (l Login) {
 
 // readSettings takes the two arrays of defaultsPart. Their words have no character that the server would quote.
 func (l *Login) readSettings(defaults, triggers string) {
-	isSeparator := func(r rune) bool { return strings.ContainsRune("{,}"+permittedRole, r) }
+	isSeparator := func(r rune) bool { return strings.ContainsRune("{,}"+permittedRole+keepaliveDefaults, r) }
 	l.settings = joinSorted(strings.FieldsFunc(defaults+triggers, isSeparator))
 	l.permittedDefaultRoles = strings.Count(defaults, permittedRole)
+	l.SetsKeepalives = strings.Contains(defaults, keepaliveDefaults)
 	l.Triggers = triggers != "{}"
 }
 

@@ -206,7 +206,7 @@ func (p *planned) endMark(m *fleet.Member, s *fleet.Server) {
 // The members connect without a relay, so that only the server's own timers can end a session.
 func TestLostMachineIsWrittenOffUntilItsMarkReturns(t *testing.T) {
 	t.Parallel()
-	p := startInNamespaces(t, fleet.Config{})
+	p := startInNamespaces(t, fleet.Config{Change: withLimit(serverLimit)})
 	primary, first, lost := p.Servers[0], p.Members[0], p.Members[2]
 	bridge := first.Addr[:strings.LastIndexByte(first.Addr, '.')] + ".1"
 	Must(t, os.WriteFile(filepath.Join(primary.DataDir, "pg_hba.conf"), []byte("local all all trust\nhost all,replication all all trust\n"), 0o600))
@@ -227,11 +227,19 @@ func TestLostMachineIsWrittenOffUntilItsMarkReturns(t *testing.T) {
 		argv := p.Net.Command(lost.Name, "ip", "route", verb, "blackhole", bridge)
 		Must(t, exec.Command(argv[0], argv[1:]...).Run())
 	}
+	server := limited{p.Lab, t}.count(primary)
+	at := Place{Addr: lost.Addr, Database: "transaction"}
+	MustLogin(t, at, "application_name", lost.Name).Does(t, "BEGIN", "LOCK written")
+	MustLogin(t, at, "application_name", lost.Name).Does(t, "SELECT 1")
+	server.gives(2, lost)
+	// The server sends no keepalive while an answer is unacknowledged, and the kernel delays an acknowledgement by up to 200 ms.
+	Same(t, "the member keeps its connections", poll.Stays(500*time.Millisecond, func() bool { return server.has(lost) >= 2 }), true)
 	route("add")
 	began := time.Now()
 	p.isolate(lost)
 	p.lists(lost, "left", first)
 	t.Log("written off after", time.Since(began))
+	server.await("the server has ended its pooled sessions", func() bool { return server.byMember[lost.Name] == 0 })
 	route("del")
 	missed(t, lost, p.Members[:2]...)
 }
