@@ -67,13 +67,15 @@ func (f *fleet) share(now time.Time) {
 }
 
 // sharers are the runs on the roll that may have connections. Two live runs of one name both count, as in a restart on the same port.
-// A missing run whose mark is on a server is running, and keeps its share. Where the mark does not tell, a missing run counts only until
-// another has its name or its place. Otherwise each crash of such a pod would take a share away for an hour.
+// A run that may have sessions keeps its share, even after it was written off. Where the mark does not tell, a missing run counts only
+// until another has its name or its place. Otherwise each crash of such a pod would take a share away for an hour.
 func (f *fleet) sharers(now time.Time) quota.Fleet {
 	all := quota.Fleet{Limit: f.cfg.ServerLimit, IsJoining: !f.ready && !f.joined}
 	var entries []roll.Entry
 	f.store.withRoll(func(r *roll.Roll) { entries, all.Unknown = r.Copy().Entries, r.Unknown(f.cfg.Size) })
-	entries = slices.DeleteFunc(entries, func(e roll.Entry) bool { return e.HasLeft() || e.Boot == f.cfg.Boot })
+	entries = slices.DeleteFunc(entries, func(e roll.Entry) bool {
+		return e.Boot == f.cfg.Boot || e.HasLeft() && !f.mayHaveSessions(now, e)
+	})
 	isCounted := map[string]bool{f.cfg.Member: true}
 	heard := 1
 	for _, e := range entries {
@@ -87,7 +89,7 @@ func (f *fleet) sharers(now time.Time) quota.Fleet {
 		switch {
 		case f.isInContact(e.Boot):
 			all.Others = append(all.Others, quota.Member{Boot: e.Boot, CanAnswer: f.roster.byBoot[e.Boot].SharesLimit})
-		case f.showsMark(now, e.Boot):
+		case f.mayHaveSessions(now, e):
 			all.Others = append(all.Others, quota.Member{Boot: e.Boot})
 		case !isCounted[e.Name]:
 			isCounted[e.Name] = true
@@ -97,6 +99,16 @@ func (f *fleet) sharers(now time.Time) quota.Fleet {
 	}
 	all.Replaced = min(replaceable, max(0, 1+len(all.Others)-f.fullSize(heard)))
 	return all
+}
+
+// retransmissionTime is how long Linux repeats an answer that is not acknowledged, with the default tcp_retries2. It sends no keepalive
+// meanwhile, so a session that was running a statement outlasts the loss of its member's machine by that long.
+const retransmissionTime = 16 * time.Minute
+
+// mayHaveSessions reports whether a run that is out of contact is still running, or may have lost its machine lately. In both cases its
+// mark was seen after it fell silent. A process that crashes closes all its connections, so its mark is gone before anybody looks.
+func (f *fleet) mayHaveSessions(now time.Time, e roll.Entry) bool {
+	return e.Marking == roll.Marked && now.Sub(f.search.SeenAt(e.Boot)) < retransmissionTime
 }
 
 // sendNote drops what cannot be sent at once, because the ledger repeats it.

@@ -211,3 +211,37 @@ func FuzzNote(f *testing.F) {
 		}
 	})
 }
+
+func TestShareOfAMemberThatIsWrittenOff(t *testing.T) {
+	const withItsShare, withoutItsShare = 53, 35
+	t.Run("a crash closes its connections", func(t *testing.T) {
+		inSharingFleet(t, func(s *sharing) {
+			s.showMarks(s.all[:2])
+			s.net.crash(s.all[2].cfg.Bind)
+			s.all[0].misses(1)
+			s.all[0].misses(0)
+			s.reaches(fleetLimit, withItsShare, 0, 0)
+		})
+	})
+	t.Run("a lost machine leaves them on the server", func(t *testing.T) {
+		inSharingFleet(t, func(s *sharing) {
+			s.showMarks(s.all)
+			s.net.crash(s.all[2].cfg.Bind)
+			time.Sleep(22 * time.Second)
+			s.all[0].misses(1)
+			s.showMarks(s.all[:2])
+			s.all[0].misses(0)
+			time.Sleep(15 * time.Minute)
+			s.reaches(withoutItsShare, withoutItsShare, 0, 0)
+			time.Sleep(time.Minute)
+			s.reaches(fleetLimit, withItsShare, 0, 0)
+		})
+	})
+}
+
+// showMarks has the first two members see the marks of these.
+func (s *sharing) showMarks(marked []*proxy) {
+	for _, p := range s.all[:2] {
+		p.seesMarks(marked...)
+	}
+}
