@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"fencepost/actors/backend"
+	"fencepost/actors/shard"
 )
 
 // A pool keeps a connection that is slow to answer a query of Fencepost's own (backend.OwnQueryLimit). This file ends that wait for a
@@ -14,8 +15,9 @@ const ownQueryPatience = time.Second
 
 func (hp *hostPool) tickOwnQueries() {
 	l := hp.lane
+	isSwitchingAway := hp.writers && l.view.Why == shard.WhySwitchover
 	hp.entries(func(e *entry) {
-		isUnwanted := l.paused || l.draining || e.slot.Retiring()
+		isUnwanted := l.paused || l.draining || isSwitchingAway || e.slot.Retiring()
 		if isUnwanted && e.runsOwnQuery() && l.now().Sub(e.slot.Since()) >= ownQueryPatience {
 			l.root.Send(e.pid, &backend.Close{Why: "it is due to be closed, and has not answered a query of Fencepost's own"})
 		}

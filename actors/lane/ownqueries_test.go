@@ -6,6 +6,7 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/lane/pool"
+	"fencepost/actors/shard"
 )
 
 // slowOwnQueries start a query of Fencepost's own on the pool's only connection. The server answers it when answer is called.
@@ -75,6 +76,24 @@ func TestSlowOwnQueryDelaysNoOperator(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+func TestSlowOwnQueryDelaysNoSwitchover(t *testing.T) {
+	for name, start := range slowOwnQueries {
+		t.Run(name, func(t *testing.T) {
+			inRoles(t, 1, func(r *roles) {
+				r.spec = r.newSpec(1)
+				_, answer := start(r)
+				defer answer()
+				r.settle()
+				r.publish(func(v *shard.View) { v.Elected, v.Why = "", shard.WhySwitchover })
+				r.sleep(2500 * time.Millisecond)
+				if n := r.state(hostA, pool.Leased) + r.state(hostA, pool.Cleaning); n != 0 {
+					t.Errorf("SWITCHOVER waits for %d connections", n)
+				}
+			})
+		})
 	}
 }
 
