@@ -293,6 +293,8 @@ func (c *simClient) killIdle() (after func()) {
 	k, steps := c.r.IntN(6), c.r.IntN(12)
 	switch {
 	case c.w.idleDeaths && k < 2:
+		// One answer can wake several clients. A connection to which another's request is already on its way is not idle.
+		pass(10 * time.Microsecond)
 		kill()
 	case !c.w.calm && k == 0:
 		return func() { c.w.later(steps, kill) }
