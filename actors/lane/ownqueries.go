@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"fencepost/actors/backend"
+	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
 )
 
@@ -16,12 +17,26 @@ const ownQueryPatience = time.Second
 func (hp *hostPool) tickOwnQueries() {
 	l := hp.lane
 	isSwitchingAway := hp.writers && l.view.Why == shard.WhySwitchover
+	var late []*entry
 	hp.entries(func(e *entry) {
 		isUnwanted := l.paused || l.draining || isSwitchingAway || e.slot.Retiring()
 		if isUnwanted && e.runsOwnQuery() && l.now().Sub(e.slot.Since()) >= ownQueryPatience {
-			l.root.Send(e.pid, &backend.Close{Why: "it is due to be closed, and has not answered a query of Fencepost's own"})
+			late = append(late, e)
 		}
 	})
+	for _, e := range late {
+		e.giveUpOwnQuery()
+	}
+}
+
+// giveUpOwnQuery closes the connection. The answer may overtake the backend's Close, so the pool must first know that no client can have it.
+func (e *entry) giveUpOwnQuery() {
+	if e.fence != nil {
+		e.close(e.endFence().co)
+		return
+	}
+	e.hp.step(pool.Retire{Slot: e.slot})
+	e.hp.lane.root.Send(e.pid, &backend.Close{Why: "it is due to be closed, and has not answered a query of Fencepost's own"})
 }
 
 // runsOwnQuery reports whether the connection is busy with a query that has no result for any client.

@@ -87,7 +87,8 @@ func TestSlowOwnQueryDelaysNoSwitchover(t *testing.T) {
 				_, answer := start(r)
 				defer answer()
 				r.settle()
-				r.publish(func(v *shard.View) { v.Elected, v.Why = "", shard.WhySwitchover })
+				r.elect("")
+				r.publish(func(v *shard.View) { v.Why = shard.WhySwitchover })
 				r.sleep(2500 * time.Millisecond)
 				if n := r.state(hostA, pool.Leased) + r.state(hostA, pool.Cleaning); n != 0 {
 					t.Errorf("SWITCHOVER waits for %d connections", n)
