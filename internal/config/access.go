@@ -153,7 +153,7 @@ func (r *reader) warnOfRules(c *Config) {
 			warn(rule.At + ": " + rule.Instead + refused)
 		}
 		if rule.LDAP != nil && looksLikeReference(rule.LDAP.BindPassword) {
-			warn(rule.At + ": " + literalSecretRule)
+			r.warnOfPassword(rule.LDAP.BindPassword, rule.At+": "+literalSecretRule, "fencepost", "auth_hba_file")
 		}
 		if rule.Map != "" && !c.Maps.Has(rule.Map) {
 			warn(fmt.Sprintf("%s: there is no map %q in auth_ident_file%s", rule.At, rule.Map, refused))

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// Advice recommends other values for settings whose defaults stay as they were released, in the order of the file's lines. It is for
-// the command check. Unlike Warnings it is not logged, because the file has nothing wrong in it.
+// Advice recommends other values for settings whose defaults stay as they were released, and points out passwords that may be meant as
+// variables. It is in the order of the file's lines, for the command check. Unlike Warnings it is not logged, because the file may well be right.
 func (c *Config) Advice() []Problem { return slices.Clone(c.advice) }
 
 // advise returns the Advice for valid settings. A file that sets a key has made its choice, and gets no advice on that key.

@@ -106,7 +106,7 @@ func (o origin) parse(path string, data []byte, secrets secretSource) (*Config, 
 	if o.made != nil {
 		c.warnings = append(slices.Clone(o.made.Notes), c.warnings...)
 	}
-	c.advice = o.made.places(r.inOrder(r.advise(c)))
+	c.advice = o.made.places(r.inOrder(slices.Concat(r.advice, r.advise(c))))
 	c.source, c.files, c.origin = NewSecret(string(data)), seen.files, o
 	c.emptyFiles = r.emptyFiles
 	if len(r.removals) > 0 {

@@ -13,6 +13,8 @@ var (
 	shellVariable = regexp.MustCompile(`\$\{[A-Za-z_]\w*(:?[-?].*)?\}|^\$\(?[A-Z_][A-Z0-9_]*\)?$`)
 	// envReference also finds the value of an option, as in auth_ldap_options.
 	envReference = regexp.MustCompile(`(^|="?)env:[A-Za-z_]`)
+
+	variableName = regexp.MustCompile(`\w+`)
 )
 
 // secretKeys are the settings whose values resolveSecrets reads.
@@ -23,6 +25,19 @@ const literalSecretRule = "the password looks like the name of a variable or a f
 // looksLikeReference is for a password in a place that resolves nothing.
 func looksLikeReference(password string) bool {
 	return shellVariable.MatchString(password) || envReference.MatchString(password) || strings.HasPrefix(password, "file:")
+}
+
+// warnOfPassword is warn for a password that looks like a reference. If it may well be the real password, such as $TR0NG_PW, the
+// remark is only advice, because a warning fails check --strict.
+func (r *reader) warnOfPassword(password, rule string, path ...string) {
+	variable := shellVariable.FindString(password)
+	_, isSet := lookupEnv(variableName.FindString(variable))
+	isAllInBrackets := variable == password && strings.ContainsAny(variable, "{(")
+	if variable == "" || isSet || isAllInBrackets {
+		r.warn(rule, nil, path...)
+		return
+	}
+	r.advice = append(r.advice, newProblem(rule, nil, path))
 }
 
 // warnOfLiterals checks every string in the value of a setting.
@@ -43,11 +58,14 @@ func (r *reader) warnOfLiterals(raw any, at []string) {
 	case string:
 		key := at[len(at)-1]
 		acceptsEnv := slices.Contains(secretKeys, key) || slices.Contains(ownKeys[at[0]], key)
-		mayRunShell := strings.HasSuffix(key, "_command")
-		isUnexpanded := shellVariable.MatchString(value) && !mayRunShell
+		isUnexpanded := shellVariable.MatchString(value)
+		const writeEnv = `looks like a variable, but is taken literally: write "env:NAME" to read the environment`
 		switch {
+		case strings.HasSuffix(key, "_command"): // The program may resolve it, as a shell and openssl do.
+		case slices.Contains(secretKeys, key) && isUnexpanded:
+			r.warnOfPassword(value, writeEnv, at...)
 		case acceptsEnv && isUnexpanded:
-			r.warn(`looks like a variable, but is taken literally: write "env:NAME" to read the environment`, nil, at...)
+			r.warn(writeEnv, nil, at...)
 		case !acceptsEnv && (isUnexpanded || envReference.MatchString(value)):
 			r.warn("looks like a variable, but is taken literally: this setting cannot read the environment", nil, at...)
 		}

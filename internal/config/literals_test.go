@@ -33,7 +33,7 @@ func TestWarningsOfLiteralReferences(t *testing.T) {
 		user + "password = 'env:HUNTER'":                                             0,
 		user + "password = '$ecret${'":                                               0,
 		user + "password_command = ['sh', '-c', 'echo ${HUNTER}']":                   0,
-		user + "password_command = ['vault', 'env:HUNTER']":                          1,
+		user + "password_command = ['openssl', '-pass', 'env:HUNTER']":               0,
 		database + "user = 'env:HUNTER'":                                             1,
 		database + "dbname = '${HUNTER}'":                                            1,
 		"[shards.b]\nhosts = ['env:5432']":                                           0,
@@ -54,6 +54,33 @@ func TestWarningsOfLiteralReferences(t *testing.T) {
 		got := fmt.Sprint(c.Warnings())
 		if strings.Count(got, "taken literally") != want || strings.Contains(got, "HUNTER") {
 			t.Errorf("%s: %s, want %d warnings without the value", text, got, want)
+		}
+	}
+}
+
+// A password may begin with a dollar sign, and a warning would fail check --strict.
+func TestPasswordWithADollarSignGetsOnlyAdvice(t *testing.T) {
+	const ldap = "[fencepost]\nauth_type = 'hba'\nauth_hba_file = 'hba'"
+	files := map[string]string{
+		"users": `"x" "$TR0NG_PW"` + "\n",
+		"hba":   "host all all all ldap ldapserver=a ldapbasedn=b ldapbinddn=c ldapbindpasswd=$TR0NG_PW\n",
+	}
+	for _, text := range []string{
+		"[users.b]\npassword = '$TR0NG_PW'",
+		"[users.b]\npassword = ['new', 'TR0NG${x}pw']",
+		"[databases.b]\nshard = 'main'\nuser = 'u'\npassword = '$TR0NG_PW'",
+		"[fencepost]\nauth_file = 'users'",
+		ldap,
+	} {
+		files["f.toml"] = text + "\n" + rest
+		c, err := Load(folder(t, files))
+		if err != nil {
+			t.Errorf("%s: %v", text, err)
+			continue
+		}
+		advice := fmt.Sprint(c.Advice())
+		if len(c.Warnings()) > 0 || !strings.Contains(advice, "taken literally") || strings.Contains(advice, "TR0NG") {
+			t.Errorf("%s: warnings %v and advice %s, want only advice, without the password", text, c.Warnings(), advice)
 		}
 	}
 }

@@ -19,6 +19,7 @@ type reader struct {
 	problems []Problem
 	removals []Problem // the problems that need not stop a reload
 	warnings []Problem
+	advice   []Problem // the part of Config.Advice that is found while reading
 
 	emptyFiles []Problem // for Config.emptyFiles
 }

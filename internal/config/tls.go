@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"fencepost/internal/auth/hba"
 	"fencepost/internal/tlsconf"
 )
 
@@ -16,6 +17,15 @@ func (f *Fencepost) ClientTLS() tlsconf.Settings {
 	return tlsconf.Settings{Mode: tlsconf.Mode(f.ClientTLSMode), KeyFile: f.ClientTLSKeyFile, CertFile: f.ClientTLSCertFile, CAFile: f.ClientTLSCAFile,
 		CRLFile: f.ClientTLSCRLFile, More: tlsconf.Join(f.ClientTLSMoreCerts),
 		Protocols: f.ClientTLSProtocols, Ciphers: f.ClientTLSCiphers, Curve: f.ClientTLSCurve}
+}
+
+// RequiresClientCertificates reports whether any client must show a certificate. If none must, a fault of client_tls_ca_file or
+// client_tls_crl_file locks nobody out.
+func (c *Config) RequiresClientCertificates() bool {
+	if c.Fencepost.AuthType == AuthCert || c.Fencepost.ClientTLS().Mode.Verifies() {
+		return true
+	}
+	return c.Rules != nil && slices.ContainsFunc(c.Rules.All(), func(rule hba.Rule) bool { return rule.ClientCert != "" })
 }
 
 // ServerTLS is what the settings say about TLS with the servers of a shard.
@@ -103,7 +113,7 @@ func (r *reader) validateTLS(c *Config) {
 	}
 	r.validateCertificates(c)
 	process := []string{"fencepost"}
-	r.tryTLS(f.ClientTLS(), tlsconf.Settings.ForClients, "client_tls_", process)
+	r.warnOfClientCAs(c, r.tryTLS(f.ClientTLS(), tlsconf.Settings.ForClients, "client_tls_", process))
 	r.tryTLS(c.ServerTLS(&Shard{}), tlsconf.Settings.ForServers, "server_tls_", process)
 	for _, name := range sortedKeys(c.Shards) {
 		if s := c.Shards[name]; s.ownTLS() != (OwnTLS{}) {
@@ -161,11 +171,23 @@ func (r *reader) validateCertificates(c *Config) {
 	}
 }
 
-// tryTLS does what will be done with the settings of one side, which are in section.
-func (r *reader) tryTLS(s tlsconf.Settings, build func(tlsconf.Settings, tlsconf.Files) (*tls.Config, error), prefix string, section []string) {
+// warnOfClientCAs names the CAs whose certificates are refused. A file may serve other purposes too, so a single CA without its issuer
+// matters only if clients need certificates.
+func (r *reader) warnOfClientCAs(c *Config, files tlsconf.Files) {
+	text := tlsconf.CAWarning(files)
+	if c.RequiresClientCertificates() {
+		text = cmp.Or(text, tlsconf.IssuerWarning(files))
+	}
+	if text != "" {
+		r.warn(text, c.Fencepost.ClientTLSCAFile, "fencepost", "client_tls_ca_file")
+	}
+}
+
+// tryTLS does what will be done with the settings of one side, which are in section. It returns their files, or none after a problem.
+func (r *reader) tryTLS(s tlsconf.Settings, build func(tlsconf.Settings, tlsconf.Files) (*tls.Config, error), prefix string, section []string) tlsconf.Files {
 	at := func(key string) []string { return append(slices.Clone(section), prefix+key) }
 	if !r.sound(at("sslmode")...) {
-		return
+		return tlsconf.Files{}
 	}
 	files, err := s.Read()
 	var made *tls.Config
@@ -177,16 +199,13 @@ func (r *reader) tryTLS(s tlsconf.Settings, build func(tlsconf.Settings, tlsconf
 		if r.has(at(fault.Key)...) || r.sound("fencepost", prefix+fault.Key) { // else it was said of [fencepost]
 			r.problem(fault.Err.Error(), r.valueAt(at(fault.Key)), at(fault.Key)...)
 		}
-		return
+		return tlsconf.Files{}
 	}
 	if text := tlsconf.Expiry(made, time.Now()); text != "" && r.has(at("cert_file")...) {
 		r.warn(text, s.CertFile, at("cert_file")...)
 	}
 	if text := tlsconf.MoreExpiry(files, time.Now()); text != "" {
 		r.warn(text, nil, at("more_certs")...)
-	}
-	if text := tlsconf.CAWarning(files); text != "" && prefix == "client_tls_" {
-		r.warn(text, s.CAFile, at("ca_file")...)
 	}
 	if text := tlsconf.ListWarning(files, time.Now()); text != "" && r.has(at("crl_file")...) {
 		r.warn(text, s.CRLFile, at("crl_file")...)
@@ -195,6 +214,7 @@ func (r *reader) tryTLS(s tlsconf.Settings, build func(tlsconf.Settings, tlsconf
 		r.warn(`has no effect with server_tls_sslmode "`+string(s.Mode)+`": server certificates are checked only with verify-ca and verify-full`,
 			s.CAFile, at("ca_file")...)
 	}
+	return files
 }
 
 // valueAt is what was written at path; nil if nothing was.

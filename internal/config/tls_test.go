@@ -3,6 +3,9 @@ package config
 import (
 	"crypto/x509"
 	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -18,6 +21,12 @@ func TestTLSWithClients(t *testing.T) {
 	files := func(cert, key string) string {
 		return fmt.Sprintf("client_tls_cert_file = %q\nclient_tls_key_file = %q\n", cert, key)
 	}
+	bundle := filepath.Join(t.TempDir(), "bundle.crt")
+	root, stray := testcert.NewCADraft("root", nil), testcert.NewCADraft("stray", testcert.NewCADraft("absent", nil))
+	if err := os.WriteFile(bundle, slices.Concat(root.PEM(), stray.PEM()), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	withStrayCA := "client_tls_sslmode = 'allow'\n" + files(good.Cert, good.Key) + fmt.Sprintf("client_tls_ca_file = %q\n", bundle)
 	for name, test := range map[string]struct{ text, problem, warning string }{
 		"good":           {"client_tls_sslmode = \"require\"\n" + files(good.Cert, good.Key), "", ""},
 		"off":            {"client_tls_sslmode = \"disable\"\n" + files("/missing", "/missing"), "", ""},
@@ -31,14 +40,16 @@ func TestTLSWithClients(t *testing.T) {
 		"cert":         {"auth_type = \"cert\"\nclient_tls_sslmode = \"allow\"\n" + files(good.Cert, good.Key) + fmt.Sprintf("client_tls_ca_file = %q\n", a.CA), "", ""},
 		"cert alone": {"auth_type = \"cert\"\nclient_tls_sslmode = \"allow\"\n" + files(good.Cert, good.Key),
 			`fencepost.client_tls_ca_file: must be set: auth_type "cert" needs client certificates`, ""},
-		"cert, no TLS":       {"auth_type = \"cert\"\n", `fencepost.client_tls_sslmode: must not be "disable"`, ""},
-		"one more, expired":  {"client_tls_sslmode = \"allow\"\n" + files(good.Cert, good.Key) + fmt.Sprintf("client_tls_more_certs = [%q]\n", old.Cert), "", "number 1 holds a certificate that expired"},
-		"a host's mode":      {"[shards.x]\nhosts = [{addr = 'h', server_tls_sslmode = 'on'}]\n", "server_tls_sslmode that is one of", ""},
-		"a host's authority": {"[shards.x]\nhosts = [{addr = 'h', server_tls_sslmode = 'verify-ca'}]\n", "h:5432: server_tls_ca_file: must be set", ""},
-		"a database's host":  {"[databases.x]\nhosts = [{addr = 'h', server_tls_sslmode = 'require'}]\n", "must be in a [shards.NAME]", ""},
-		"a peer's authority": {"peer_id = 1\n[peers.2]\naddr = 'h:1'\nserver_tls_sslmode = 'verify-ca'\n", "peers.2.server_tls_ca_file: must be set", ""},
-		"bound without TLS":  {"server_channel_binding = 'require'\nserver_tls_sslmode = 'disable'\n", "is reached without TLS", ""},
-		"expired":            {"client_tls_sslmode = \"allow\"\n" + files(old.Cert, old.Key), "", "holds a certificate that expired on 2001-09-09"},
+		"a stray CA, with passwords":    {withStrayCA, "", ""},
+		"a stray CA, with certificates": {withStrayCA + "auth_type = 'cert'\n", "", "without its issuer"},
+		"cert, no TLS":                  {"auth_type = \"cert\"\n", `fencepost.client_tls_sslmode: must not be "disable"`, ""},
+		"one more, expired":             {"client_tls_sslmode = \"allow\"\n" + files(good.Cert, good.Key) + fmt.Sprintf("client_tls_more_certs = [%q]\n", old.Cert), "", "number 1 holds a certificate that expired"},
+		"a host's mode":                 {"[shards.x]\nhosts = [{addr = 'h', server_tls_sslmode = 'on'}]\n", "server_tls_sslmode that is one of", ""},
+		"a host's authority":            {"[shards.x]\nhosts = [{addr = 'h', server_tls_sslmode = 'verify-ca'}]\n", "h:5432: server_tls_ca_file: must be set", ""},
+		"a database's host":             {"[databases.x]\nhosts = [{addr = 'h', server_tls_sslmode = 'require'}]\n", "must be in a [shards.NAME]", ""},
+		"a peer's authority":            {"peer_id = 1\n[peers.2]\naddr = 'h:1'\nserver_tls_sslmode = 'verify-ca'\n", "peers.2.server_tls_ca_file: must be set", ""},
+		"bound without TLS":             {"server_channel_binding = 'require'\nserver_tls_sslmode = 'disable'\n", "is reached without TLS", ""},
+		"expired":                       {"client_tls_sslmode = \"allow\"\n" + files(old.Cert, old.Key), "", "holds a certificate that expired on 2001-09-09"},
 	} {
 		c, err := Parse("f.toml", []byte("[fencepost]\n"+test.text+rest))
 		if (err == nil) != (test.problem == "") || err != nil && !strings.Contains(err.Error(), test.problem) {

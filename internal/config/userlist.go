@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"slices"
 	"strings"
 	"unicode"
 )
@@ -79,8 +78,10 @@ func (r *reader) listUser(c *Config, at, name string, written [2]string) {
 		r.tolerate(at+rule, lineSkipped, nil, "fencepost", "auth_file")
 		return
 	}
-	if slices.ContainsFunc(written[:], looksLikeReference) {
-		r.warn(at+literalSecretRule, nil, "fencepost", "auth_file")
+	for _, password := range written {
+		if looksLikeReference(password) {
+			r.warnOfPassword(password, at+literalSecretRule, "fencepost", "auth_file")
+		}
 	}
 	secret := NewSecret(written[0])
 	if secret.IsSet() && written[1] != "" {

@@ -68,15 +68,20 @@ func (b *Bundle) preferredCopy(c, issuer *x509.Certificate, now time.Time) *x509
 	return outdated
 }
 
-// CAWarning says why a CA file verifies no client's certificate, or none of one of its CAs; "" if it can.
+// CAWarning says why a CA file verifies no client's certificate; "" if it can.
 func CAWarning(f Files) string {
+	if f.CA == nil || slices.ContainsFunc(f.CA.certificates, isRoot) {
+		return ""
+	}
+	return fmt.Sprintf("holds no root CA, so no certificate can be verified: add the certificate of %q", f.CA.certificates[0].Issuer)
+}
+
+// IssuerWarning names a CA of the file whose certificates are refused because the file lacks that CA's issuer; "" if there is none.
+func IssuerWarning(f Files) string {
 	if f.CA == nil {
 		return ""
 	}
 	all := f.CA.certificates
-	if !slices.ContainsFunc(all, isRoot) {
-		return fmt.Sprintf("holds no root CA, so no certificate can be verified: add the certificate of %q", all[0].Issuer)
-	}
 	for _, ca := range all {
 		// A cross-signed CA has several certificates, and one of them with its issuer is enough.
 		isUsableCopy := func(c *x509.Certificate) bool { return bytes.Equal(c.RawSubject, ca.RawSubject) && f.CA.hasIssuerOf(c) }

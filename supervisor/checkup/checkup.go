@@ -45,7 +45,7 @@ func Run(ctx context.Context, cfg *config.Config, out io.Writer) (isSound bool, 
 	r.checkJoin(ctx, cfg.Fleet)
 	r.checkCapacity(cfg, roomOfServers(visits))
 	r.checkCertificates(ctx, &cfg.Fencepost)
-	err = cmp.Or(failed, unfit, r.checkClientCAs(&cfg.Fencepost), p.checkConsoleUsers(ctx, r, logins))
+	err = cmp.Or(failed, unfit, r.checkClientCAs(cfg), p.checkConsoleUsers(ctx, r, logins))
 	return !r.hasWarned && err == nil, err
 }
 

@@ -1,20 +1,25 @@
 package checkup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"time"
 
+	"fencepost/internal/auth/hba"
 	"fencepost/internal/config"
 	"fencepost/internal/tlsconf"
 )
 
 // This file finds clients that the settings are meant to admit, and refuse. Fencepost still starts with them, to serve the others.
 
-func (r *report) checkClientCAs(f *config.Fencepost) error {
-	files, _ := f.ClientTLS().Read() // checkCertificates reports an error.
-	switch fault := tlsconf.CAWarning(files); {
+func (r *report) checkClientCAs(cfg *config.Config) error {
+	if !cfg.RequiresClientCertificates() {
+		return nil
+	}
+	files, _ := cfg.Fencepost.ClientTLS().Read() // checkCertificates reports an error.
+	switch fault := cmp.Or(tlsconf.CAWarning(files), tlsconf.IssuerWarning(files)); {
 	case fault != "":
 		r.say("client_tls_ca_file: FAILED: the file %s", fault)
 	case tlsconf.LacksRootList(files, time.Now()):
@@ -30,7 +35,7 @@ func (p *plan) checkConsoleUsers(ctx context.Context, r *report, logins *runner)
 	slices.Sort(users)
 	for _, user := range slices.Compact(users) {
 		isOwner := config.IsConsole(user) // Fencepost's own system user logs in under these names, whatever the rules say.
-		needsLookup := !isOwner && !p.cfg.Knows(user) && p.meetsPeerOrCert(user)
+		needsLookup := !isOwner && !p.cfg.Knows(user) && p.reliesOnPeerOrCert(user)
 		if needsLookup && !p.lookupMayAdmit(ctx, user, logins) {
 			r.say(`console: FAILED: %q is in admin_users or stats_users, but peer and cert admit only users whom Fencepost knows. `+
 				`Add the line %[1]q "" to auth_file, or an empty section [users.%[1]q] to a TOML file`, user)
@@ -40,11 +45,15 @@ func (p *plan) checkConsoleUsers(ctx context.Context, r *report, logins *runner)
 	return err
 }
 
-func (p *plan) meetsPeerOrCert(user string) bool {
-	if rules := p.cfg.Rules; rules != nil {
-		return rules.UsesPeerOrCert(user, "fencepost") || rules.UsesPeerOrCert(user, "pgbouncer")
+// reliesOnPeerOrCert reports whether a user of the console meets one of these methods, and none that admits users whom Fencepost does not know.
+func (p *plan) reliesOnPeerOrCert(user string) bool {
+	if p.cfg.Rules == nil {
+		return p.cfg.Fencepost.AuthType == config.AuthCert
 	}
-	return p.cfg.Fencepost.AuthType == config.AuthCert
+	methods := slices.Concat(p.cfg.Rules.MethodsFor(user, "fencepost"), p.cfg.Rules.MethodsFor(user, "pgbouncer"))
+	meets := func(m hba.Method) bool { return slices.Contains(methods, m) }
+	hasOtherWayIn := meets(hba.Directory) || meets(hba.PAM) || meets(hba.Trust) && !p.cfg.Fencepost.TrustListedOnly
+	return (meets(hba.Peer) || meets(hba.Cert)) && !hasOtherWayIn
 }
 
 // lookupMayAdmit reports false if the console has no auth_query, or a server has answered it without the user.

@@ -121,8 +121,8 @@ func (r *Rules) Applicable(c Client) []*Rule {
 	return []*Rule{own}
 }
 
-// UsesPeerOrCert reports whether a user can meet a rule with one of these methods. It tries one address of each rule.
-func (r *Rules) UsesPeerOrCert(user, database string) bool {
+// MethodsFor returns the methods of the rules that a user can meet for a database. It tries one address of each rule.
+func (r *Rules) MethodsFor(user, database string) (methods []Method) {
 	for i, rule := range r.list {
 		c := Client{User: user, Database: database, TLS: true}
 		if len(rule.from) > 0 {
@@ -130,12 +130,11 @@ func (r *Rules) UsesPeerOrCert(user, database string) bool {
 		} else if rule.kind != "local" {
 			c.Addr = netip.IPv4Unspecified()
 		}
-		isPeerOrCert := rule.Method == Peer || rule.Method == Cert
-		if isPeerOrCert && r.Find(c) == &r.list[i] {
-			return true
+		if r.Find(c) == &r.list[i] {
+			methods = append(methods, rule.Method)
 		}
 	}
-	return false
+	return methods
 }
 
 // EmptyFiles returns the entries among the rule's databases and users that are an @file without a name in it.

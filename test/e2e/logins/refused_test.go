@@ -80,6 +80,7 @@ func TestCheckFailsForLockedOutClients(t *testing.T) {
 	ini := PlainINI + fmt.Sprintf("auth_type = hba\nauth_hba_file = $DIR/hba\nclient_tls_sslmode = allow\n"+
 		"client_tls_cert_file = %s\nclient_tls_key_file = %s\nclient_tls_ca_file = $DIR/chain\n", own.Cert, own.Key)
 	const peer, lookup, refused = "local all all peer", "\nauth_user = postgres\nauth_dbname = app", `console: FAILED: "dba"`
+	const cert, password, ldap = "hostssl app all all cert", "hostssl app all all md5", "ldap ldapserver=127.0.0.1 ldapprefix=cn="
 	for _, c := range []struct{ rules, more, failure string }{
 		{peer, "admin_users = ops, pgbouncer", ""},
 		{peer, "admin_users = dba", refused},
@@ -91,11 +92,21 @@ func TestCheckFailsForLockedOutClients(t *testing.T) {
 		{"hostssl fencepost all 10.0.0.0/8 cert", "admin_users = dba", refused},
 		{"local app all peer\nlocal all ops peer", "admin_users = dba", ""},
 		{"local all dba reject\n" + peer, "admin_users = dba", ""},
-		{peer, "client_tls_ca_file = $DIR/issuing", "client_tls_ca_file: FAILED"},
-		{peer, "client_tls_ca_file = $DIR/mixed", "client_tls_ca_file: FAILED"},
+		{peer + "\nhost all all 10.0.0.0/8 " + ldap, "admin_users = dba", ""},
+		{peer + "\nhost app all 10.0.0.0/8 " + ldap, "admin_users = dba", refused},
+		{peer + "\nhost all dba 127.0.0.1/32 trust", "admin_users = dba", refused},
+		{peer + "\nhost all dba 127.0.0.1/32 trust", "admin_users = dba\ntrust_listed_only = 0", ""},
+		{cert, "client_tls_ca_file = $DIR/issuing", "client_tls_ca_file: FAILED"},
+		{cert, "client_tls_ca_file = $DIR/mixed", "client_tls_ca_file: FAILED"},
+		{password + " clientcert=verify-ca", "client_tls_ca_file = $DIR/issuing", "client_tls_ca_file: FAILED"},
+		{password, "client_tls_ca_file = $DIR/issuing\nclient_tls_sslmode = verify-ca", "client_tls_ca_file: FAILED"},
+		{password, "client_tls_ca_file = $DIR/issuing\nauth_type = cert\nadmin_users = ops", "client_tls_ca_file: FAILED"},
+		{password, "client_tls_ca_file = $DIR/issuing", ""},
+		{password, "client_tls_ca_file = $DIR/mixed", ""},
+		{password, "client_tls_crl_file = $DIR/onelist", ""},
 		{peer, "client_tls_ca_file = $DIR/issuing\nclient_tls_sslmode = disable", ""},
-		{peer, "client_tls_crl_file = $DIR/onelist", "client_tls_crl_file: FAILED"},
-		{peer, "client_tls_crl_file = $DIR/lists\nclient_tls_ca_file = $DIR/bundle", ""},
+		{cert, "client_tls_crl_file = $DIR/onelist", "client_tls_crl_file: FAILED"},
+		{cert, "client_tls_crl_file = $DIR/lists\nclient_tls_ca_file = $DIR/bundle", ""},
 	} {
 		b := LayBouncer(t, l, ini+c.more+"\n")
 		b.File("hba", c.rules+"\n")
