@@ -66,10 +66,12 @@ func readableStatements(text string) (tables map[string]any, hasAddress bool) {
 	return tables, true
 }
 
+// maxStatementLines bounds the search for the ends of a statement.
+const maxStatementLines = 100
+
 // firstStatement decodes the fewest lines that are valid below header. If there are none, it returns nil and skips one line.
 func firstStatement(header string, lines []string) (statement map[string]any, length int) {
-	const maxLines = 100
-	for length = 1; length <= min(len(lines), maxLines); length++ {
+	for length = 1; length <= min(len(lines), maxStatementLines); length++ {
 		if _, err := toml.Decode(header+strings.Join(lines[:length], ""), &statement); err == nil {
 			return statement, length
 		}

@@ -2,6 +2,7 @@ package config
 
 import (
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -13,6 +14,7 @@ type setting struct {
 	hasDefault, reloadable                   bool
 	goName                                   string
 	index                                    int
+	goType                                   reflect.Type
 	compare                                  Comparison
 }
 
@@ -29,7 +31,7 @@ func settingsOf(section reflect.Type) []setting {
 		list = append(list, setting{
 			key: key, unit: f.Tag.Get("unit"), def: def, min: f.Tag.Get("min"), max: f.Tag.Get("max"),
 			example: f.Tag.Get("example"), group: f.Tag.Get("group"), hasDefault: hasDefault, reloadable: f.Tag.Get("reload") == "yes",
-			goName: f.Name, index: i, compare: Comparison(f.Tag.Get("compare")),
+			goName: f.Name, goType: f.Type, index: i, compare: Comparison(f.Tag.Get("compare")),
 		})
 	}
 	return list
@@ -43,6 +45,23 @@ var (
 	fleetSettings     = settingsOf(reflect.TypeFor[Fleet]())
 	peerSettings      = settingsOf(reflect.TypeFor[Peer]())
 )
+
+// settingNamed finds a key among the settings of a section.
+func settingNamed(key string, known []setting) (setting, bool) {
+	i := slices.IndexFunc(known, func(s setting) bool { return s.key == key })
+	if i < 0 {
+		return setting{}, false
+	}
+	return known[i], true
+}
+
+func keysOf(known []setting) []string {
+	keys := make([]string, len(known))
+	for i, s := range known {
+		keys[i] = s.key
+	}
+	return keys
+}
 
 // Default returns the section [fencepost] of an empty file.
 func Default() Fencepost {

@@ -124,7 +124,7 @@ func (r *reader) readFleet(c *Config) {
 			r.validateFleet(c)
 		}
 	}
-	for name, table := range r.named("peers") {
+	for name, table := range r.named("peers", peerSettings) {
 		id, err := strconv.Atoi(name)
 		isPlainNumber := err == nil && strconv.Itoa(id) == name
 		if !isPlainNumber || id < 1 || id > maxPeerID {

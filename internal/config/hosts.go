@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // hosts decodes a list of hosts: strings, or tables with addr and role. The value of a problem is never shown: a
@@ -70,6 +71,9 @@ func parseHost(raw any) (Host, string) {
 	switch written := raw.(type) {
 	case string:
 		addr, ok := parseAddr(written)
+		if !ok && strings.Contains(written, ",") {
+			return Host{}, cmp.Or(urlRule(raw), `must have each address in its own quotes, such as ["pg1:5432", "pg2:5432"]`)
+		}
 		if !ok {
 			return Host{}, cmp.Or(urlRule(raw), `must be addresses: "host:port", "[ipv6]:port" or "/directory" of a Unix socket; the default port is 5432`)
 		}

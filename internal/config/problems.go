@@ -6,11 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"unicode"
 
 	"github.com/BurntSushi/toml"
-
-	"fencepost/internal/safetext"
 )
 
 // Problem is one thing wrong with a settings file.
@@ -139,51 +136,3 @@ var errNowhere = errors.New("nowhere")
 
 // UnmarshalTOML implements toml.Unmarshaler.
 func (*nowhere) UnmarshalTOML(any) error { return errNowhere }
-
-// secretWords mark lines whose text must not get into a message.
-var secretWords = []string{"pass", "pwd", "secret", "scram", "md5"}
-
-func looksSecret(text string) bool {
-	text = strings.ToLower(text)
-	return slices.ContainsFunc(secretWords, func(word string) bool { return strings.Contains(text, word) })
-}
-
-// syntaxProblem turns the library's error for something that is not TOML into a Problem. Its message may quote what
-// stands in the file, so it is left out when the key before it or a line around it looks as if it held a secret.
-func syntaxProblem(data []byte, err error) Problem {
-	var failed toml.ParseError
-	if !errors.As(err, &failed) {
-		return Problem{Rule: "not valid TOML"}
-	}
-	line := failed.Position.Line
-	text := failed.LastKey
-	lines := strings.Split(string(data), "\n")
-	key, twice := strings.CutSuffix(failed.Message, "' has already been defined.")
-	key = strings.TrimPrefix(key, "Key '")
-	isInFile := line > 0 && line <= len(lines)
-	if twice && isInFile && !strings.ContainsFunc(key, safetext.IsUnsafe) {
-		if strings.HasPrefix(strings.TrimSpace(lines[line-1]), "[") {
-			return Problem{Rule: "duplicate section [" + key + "]: move these keys to the first one", Line: line}
-		}
-		return Problem{Rule: "duplicate key " + key + ": keep only one of its values", Line: line}
-	}
-	if isInFile {
-		if rule := bareRule(lines[line-1]); rule != "" {
-			return Problem{Rule: rule, Line: line}
-		}
-	}
-	for i := max(line-3, 0); i < min(line+1, len(lines)); i++ {
-		text += lines[i]
-	}
-	isOfUser := strings.HasPrefix(failed.LastKey, "users.") // The key of a password may be misspelt.
-	if isOfUser || looksSecret(text) {
-		return Problem{Rule: "not valid TOML (details are left out, they might show a secret)", Line: line}
-	}
-	printable := strings.Map(func(r rune) rune { // a message may hold bytes of the file, line ends too
-		if unicode.IsPrint(r) {
-			return r
-		}
-		return '?'
-	}, failed.Message)
-	return Problem{Rule: "not valid TOML: " + printable, Line: line}
-}

@@ -146,7 +146,7 @@ func TestSections(t *testing.T) {
 			`f.toml:3: databases: must be sections: [databases.NAME]`,
 			`f.toml:4: users: must be sections: [users.NAME]`}},
 		"a string in place of a section": {shards + "[databases]\napp = \"host=x password=p\"\n" + users, []string{
-			`f.toml:4: databases.app: must be a section: [databases.app]`}},
+			`f.toml:4: databases.app: must be a section: [databases.app], with hosts = ["HOST:PORT"] below it`}},
 		"nowhere to listen": {"[fencepost]\nlisten_addr = \"\"\nunix_socket_dir = \"\"\n" + rest, []string{
 			`f.toml:2: fencepost.listen_addr = "": must not be empty together with unix_socket_dir: clients could not connect`}},
 		"one wrong value, no consequences": {"[fencepost]\nauth_type = \"all\"\ndefault_pool_size = -1\nmin_pool_size = 30\nadmin_users = [\"x\"]\n" +
@@ -216,7 +216,7 @@ func TestSections(t *testing.T) {
 		"user name": {rest + "[users.\"\"]\npassword = \"p\"\n", []string{
 			`f.toml:7: users."": must be a name of 1 to 63 bytes without control characters`}},
 		"section twice": {"[users.a]\npassword = \"p\"\n[users.a]\n", []string{`f.toml:3: duplicate section [users.a]: move these keys to the first one`}},
-		"not TOML":      {"[fencepost]\nlisten_port = \n", []string{`f.toml:2: not valid TOML: expected value but found '\n' instead`}},
+		"not TOML":      {"[fencepost]\nlisten_port = \n", []string{`f.toml:2: not valid TOML: the value is missing: write for example listen_port = 6432`}},
 		"key twice near a secret": {"[users.a]\npassword = \"p\"\npassword = \"q\"\n", []string{
 			`f.toml:3: duplicate key users.a.password: keep only one of its values`}},
 		"key twice": {rest + "[fencepost]\nlisten_port = 1\nlisten_port = 2\n", []string{

@@ -72,7 +72,7 @@ func (r *reader) read() *Config {
 	}
 	for _, name := range sortedKeys(r.file) {
 		if !slices.Contains(sections, name) {
-			r.problem("unknown section"+DidYouMean(name, sections), nil, name)
+			r.problem(unknownSection(name, r.file[name]), nil, name)
 		}
 	}
 	if _, ok := r.file["fencepost"]; !ok && len(r.set) > 0 {
@@ -84,15 +84,15 @@ func (r *reader) read() *Config {
 			r.section(&c.Fencepost, fencepostSettings, table, "fencepost")
 		}
 	}
-	for name, table := range r.named("shards") {
+	for name, table := range r.named("shards", shardSettings) {
 		c.Shards[name] = DefaultShard(name)
 		r.section(c.Shards[name], shardSettings, table, "shards", name)
 	}
-	for name, table := range r.named("databases") {
+	for name, table := range r.named("databases", databaseSettings) {
 		c.Databases[name] = &Database{Name: name}
 		r.section(c.Databases[name], databaseSettings, table, "databases", name)
 	}
-	for name, table := range r.named("users") {
+	for name, table := range r.named("users", userSettings) {
 		c.Users[name] = &User{Name: name}
 		r.section(c.Users[name], userSettings, table, "users", name)
 	}
@@ -113,7 +113,7 @@ func (r *reader) table(raw any, path ...string) (map[string]any, bool) {
 }
 
 // named returns the tables below a section such as [databases], by name.
-func (r *reader) named(section string) map[string]map[string]any {
+func (r *reader) named(section string, known []setting) map[string]map[string]any {
 	found := map[string]map[string]any{}
 	raw, ok := r.file[section]
 	if !ok {
@@ -125,11 +125,55 @@ func (r *reader) named(section string) map[string]map[string]any {
 		return found
 	}
 	for _, name := range sortedKeys(all) {
-		if table, ok := r.table(all[name], section, name); ok {
+		r.joinDottedNames(all, known, []string{section, name})
+	}
+	for _, name := range sortedKeys(all) {
+		table, isTable := all[name].(map[string]any)
+		_, isSetting := settingNamed(name, known)
+		switch {
+		case isTable:
 			found[name] = table
+		case isSetting:
+			r.problem("needs a section with a name: write ["+section+".NAME] above it", nil, section, name)
+		default:
+			r.problem("must be a section: ["+toml.Key{section, name}.String()+"], with "+mainKeys[section]+" below it", nil, section, name)
 		}
 	}
 	return found
+}
+
+// mainKeys show what each kind of named section has at least.
+var mainKeys = map[string]string{
+	"shards":    `hosts = ["HOST:PORT"]`,
+	"databases": `hosts = ["HOST:PORT"]`,
+	"users":     `password = "..."`,
+	"peers":     `addr = "HOST:PORT"`,
+}
+
+// joinDottedNames notes a problem for each section at or below path whose name has a dot and no quotes. TOML reads [users.first.last] as
+// a table inside the user "first". That table is moved to its intended name in all, so that no further problems follow from the slip.
+func (r *reader) joinDottedNames(all map[string]any, known []setting, path []string) {
+	table, isTable := r.valueAt(path).(map[string]any)
+	if !isTable {
+		return
+	}
+	isSetting := func(key string) bool { return slices.Contains(keysOf(known), key) }
+	wasEmpty := len(table) == 0
+	for _, key := range slices.DeleteFunc(sortedKeys(table), isSetting) {
+		r.joinDottedNames(all, known, append(slices.Clone(path), key))
+	}
+	last := len(path) - 1
+	parent, _ := r.valueAt(path[:last]).(map[string]any)
+	isDottedSection := len(path) > 2 && (wasEmpty || slices.ContainsFunc(sortedKeys(table), isSetting))
+	switch {
+	case isDottedSection:
+		name := strings.Join(path[1:], ".")
+		r.problem("a name with a dot needs quotes: write ["+toml.Key{path[0], name}.String()+"]", nil, path...)
+		delete(parent, path[last])
+		all[name] = table
+	case len(table) == 0 && !wasEmpty: // It was only a part of such names.
+		delete(parent, path[last])
+	}
 }
 
 // section decodes one table into the struct that dst points to.
@@ -137,15 +181,15 @@ func (r *reader) section(dst any, known []setting, table map[string]any, path ..
 	into := reflect.ValueOf(dst).Elem()
 	for _, key := range sortedKeys(table) {
 		at := append(slices.Clone(path), key)
-		i := slices.IndexFunc(known, func(s setting) bool { return s.key == key })
-		if i < 0 {
+		s, isKnown := settingNamed(key, known)
+		if !isKnown {
 			r.problem(unknownSetting(path[0], key, known), nil, at...)
 			continue
 		}
 		r.warnOfLiterals(table[key], at)
-		field := into.Field(known[i].index)
+		field := into.Field(s.index)
 		if raw, ok := r.ownValue(table[key], field.Type(), at); ok {
-			r.value(field, known[i], raw, at)
+			r.value(field, s, raw, at)
 		}
 	}
 }

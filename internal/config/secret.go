@@ -194,7 +194,7 @@ func resolveSecrets(raw any, from secretSource) (s Secret, rule string) {
 	}
 	var found [2]Secret
 	if len(list) != len(found) {
-		return s, "must be a string, or a list of two while it is being changed: the new one and the old one"
+		return s, "must be a string in quotes, or a list of two while it is being changed: the new one and the old one"
 	}
 	for i, written := range list {
 		text, ok := written.(string)

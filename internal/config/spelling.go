@@ -41,23 +41,6 @@ func unitRule(key string, raw any) string {
 	return fmt.Sprintf(`must be a string with a unit, such as %q: a number does not say whether it means seconds`, number+unit)
 }
 
-var unquoted = regexp.MustCompile(`^\s*(\w+)\s*=\s*((?i:on|off|yes|no|true|false)|(?:[0-9.]+(?:ms|s|m|h))+)\s*(#.*)?$`)
-
-// bareRule is for a line that is not TOML since its boolean or duration is written as in an ini file; "" for any other.
-func bareRule(line string) string {
-	found := unquoted.FindStringSubmatch(strings.TrimSpace(line))
-	if found == nil || looksSecret(found[1]) {
-		return ""
-	}
-	if value, ok := truth(found[2]); ok {
-		if found[2] == fmt.Sprint(value) {
-			return "" // the fault is another one
-		}
-		return fmt.Sprintf("not valid TOML: write %s = %t for a boolean, and a word in quotes", found[1], value)
-	}
-	return fmt.Sprintf("not valid TOML: write %s = %q", found[1], found[2])
-}
-
 // URLHosts returns the addresses, host:port, in a URL such as postgres://user:password@host/db, for a message that shows them in its
 // place. isURL is false for any other text. Where a part of the password could pass for a host, the address is "HOST:5432".
 func URLHosts(written string) (addrs []string, isURL bool) {

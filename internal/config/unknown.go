@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 )
@@ -45,17 +46,49 @@ func unknownSetting(section, key string, known []setting) string {
 	if hint, ok := pgbouncerOnly[section][key]; ok {
 		return "unknown key, only PgBouncer has it; " + hint
 	}
-	names := make([]string, len(known))
-	for i, s := range known {
-		names[i] = s.key
+	keys := keysOf(known)
+	for _, longer := range []string{"default_" + key, "monitor_" + key} {
+		if slices.Contains(keys, longer) {
+			return "unknown key" + DidYouMean(longer, keys)
+		}
 	}
-	if section != "fencepost" && slices.ContainsFunc(fencepostSettings, func(s setting) bool { return s.key == key }) {
-		return "unknown key here, it belongs to [fencepost]"
+	if header := sectionOfKey(key); header != "" {
+		return "unknown key here, it belongs to " + header
 	}
-	if section != "shards" && slices.ContainsFunc(shardSettings, func(s setting) bool { return s.key == key && key != "hosts" }) {
-		return "unknown key here, it belongs to [shards.NAME]"
+	return "unknown key" + DidYouMean(key, keys)
+}
+
+// sectionOfKey returns the header of the section in which a key most likely belongs; "" if it is none of these sections' keys.
+func sectionOfKey(key string) string {
+	isIn := func(known []setting) bool { return slices.Contains(keysOf(known), key) }
+	switch {
+	case isIn(fencepostSettings):
+		return "[fencepost]"
+	case isIn(shardSettings):
+		return "[shards.NAME]"
+	case isIn(databaseSettings) && key != "password":
+		return "[databases.NAME]"
+	case isIn(userSettings):
+		return "[users.NAME]"
+	case isIn(fleetSettings) && key != "name": // In another section, it is meant as the name of that section.
+		return "[fleet]"
 	}
-	return "unknown key" + DidYouMean(key, names)
+	return ""
+}
+
+const knownSections = "the sections are [fencepost], [shards.NAME], [databases.NAME], [users.NAME], [fleet] and [peers.NUMBER]"
+
+// unknownSection is the rule for a name at the top level of the file that is none of our sections.
+func unknownSection(name string, value any) string {
+	switch value.(type) {
+	case map[string]any, []map[string]any:
+	default:
+		return "stands above the first section: move it below " + cmp.Or(sectionOfKey(name), "the header of its section")
+	}
+	if name == "pgbouncer" {
+		return "unknown section, only a pgbouncer.ini has it: write [fencepost]"
+	}
+	return "unknown section" + cmp.Or(DidYouMean(name, sections), "; "+knownSections)
 }
 
 // DidYouMean suggests the word that name was most likely meant to be, as the end of a sentence; "" if there is none.
