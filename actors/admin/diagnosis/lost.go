@@ -23,12 +23,7 @@ func findLostCommits(d shardDiagnosis) {
 	var dumps, commands []string
 	for _, l := range d.LostCommits {
 		f.names = append(f.names, string(l.From))
-		since := prose.UTC(l.Since)
-		if l.Earlier {
-			since += ", and earlier ones too,"
-		}
-		f.fact("%s is missing at least %s of WAL of the old primary %s, from position %s on timeline %d. "+
-			"Transactions that were committed on %s since %s may be missing.", l.To, prose.Bytes(l.Bytes), l.From, l.Position(), l.Timeline, l.From, since)
+		f.fact("%s", describeLoss(l))
 		save := d.howToSave(l)
 		if !slices.Contains(f.Steps, save) {
 			f.step("%s", save)
@@ -37,29 +32,44 @@ func findLostCommits(d shardDiagnosis) {
 		commands = append(commands, acknowledgeCommand(d.Name, l))
 	}
 	f.step("To check what is missing, run %s in the saved directory: it lists the commits and the changed blocks. "+
-		"An error about an invalid record length marks the normal end of the WAL. If it lists no COMMIT, nothing was lost. "+
+		"An error about an invalid record length marks the normal end of the WAL. If it lists records and none is a COMMIT, nothing was lost. "+
+		"If it lists no record, that directory lacks the WAL, so try the old primary's WAL archive. "+
 		"To read the rows, start a copy of that directory with archive_mode = off and copies of its tablespaces, where no client can reach it.", strings.Join(dumps, " or "))
 	f.step("When the data is saved, resume %s, and end this warning on the admin console: %s;", theManager(d.Row), strings.Join(commands, "; "))
 }
 
-// howToSave is the first step for an old primary. It depends on what that server has become, since it must not be stopped if it is
-// the primary again.
-func (d shardDiagnosis) howToSave(l lost.Failover) string {
-	old := l.From
-	i := slices.IndexFunc(d.Hosts, func(h shard.HostRow) bool { return h.Host == old })
-	if i >= 0 && hasReturned(&d.Hosts[i], l) {
-		return fmt.Sprintf("Save what is left of the old primary's data: its WAL archive, backups and disk snapshots, and any standby that is left behind. "+
-			"%s has been in service again, so it has probably been rewound or rebuilt.", old)
+func describeLoss(l lost.Failover) string {
+	successor, old := string(l.To), "the old primary "+string(l.From)
+	if l.From == l.To {
+		successor, old = "The new primary at "+string(l.To), "the old primary that had this address"
 	}
-	return fmt.Sprintf("Save the old primary's data: first pause %s, so that it cannot rewind or rebuild that server. "+
-		"Then stop PostgreSQL on %s if it runs (in immediate mode, which removes no WAL), and copy its data directory with pg_wal and tablespaces. "+
-		"It may have the only copy of these commits.", theManager(d.Row), old)
+	since := prose.UTC(l.Since)
+	if l.Earlier {
+		since += ", and earlier ones too,"
+	}
+	return fmt.Sprintf("%s is missing at least %s of WAL of %s, from position %s on timeline %d. "+
+		"Transactions that were committed on the old primary since %s may be missing.", successor, prose.Bytes(l.Bytes), old, l.Position(), l.Timeline, since)
 }
 
-// hasReturned reports whether the old primary of a failover has been a primary or a working standby since.
-func hasReturned(h *shard.HostRow, l lost.Failover) bool {
-	follows := HostRole(h) == roleStandby && h.Lag.Measured && h.Lag.Astray == ""
-	return h.Elected || follows || h.Last.Timeline > l.Timeline
+// howToSave is the first step for an old primary. Fencepost knows a server only by its address. If that address is in service again, the
+// old primary may have been rewound, or it may be intact while the address has moved. The step must be safe in both cases.
+func (d shardDiagnosis) howToSave(l lost.Failover) string {
+	const stopAndCopy = "(in immediate mode, which removes no WAL), and copy its data directory with pg_wal and tablespaces. " +
+		"It may have the only copy of these commits."
+	pause := fmt.Sprintf("Save the old primary's data: first pause %s, so that it cannot rewind or rebuild that server.", theManager(d.Row))
+	if !d.isAddressInService(l) {
+		return fmt.Sprintf("%s Then stop PostgreSQL on %s if it runs %s", pause, l.From, stopAndCopy)
+	}
+	return fmt.Sprintf("%s A server at %s has been in service since the failover. Do not stop a server that is in service. "+
+		"That address may have moved, so find the old primary's own machine. If that server is out of service, shut it down %s "+
+		"If it is in service or gone, save its WAL archive, backups and disk snapshots, and any standby that is left behind.", pause, l.From, stopAndCopy)
+}
+
+// isAddressInService reports whether a primary or a working standby has answered at the old primary's address since the failover.
+func (d shardDiagnosis) isAddressInService(l lost.Failover) bool {
+	h := d.Host(l.From)
+	follows := HostRole(&h) == roleStandby && h.Lag.Measured && h.Lag.Astray == ""
+	return l.From == l.To || h.Elected || follows || h.Last.Timeline > l.Timeline
 }
 
 // acknowledgeCommand is the command for a failover, as an operator can paste it.

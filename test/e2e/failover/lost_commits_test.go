@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"fencepost/soak/fleet"
+	"fencepost/soak/fleet/network"
 	. "fencepost/test/e2e"
 )
 
@@ -66,22 +67,7 @@ func TestLostCommitsInAFleet(t *testing.T) {
 	witness, absent := l.Members[0], l.Members[1]
 	old, heir := l.Servers[0], l.Servers[1]
 	Must(t, absent.Stop())
-	Must(t, heir.Configure(map[string]string{"primary_conninfo": ""}))
-	Await(t, "the standby receives nothing", func() bool {
-		var receivers int
-		return heir.QueryRow(ctx, "SELECT count(*) FROM pg_stat_wal_receiver", &receivers) == nil && receivers == 0
-	})
-	Must(t, old.Exec(ctx, "CREATE TABLE lost AS SELECT generate_series(1, 1000)"))
-	committed := time.Now()
-	Await(t, "the primary is probed again", func() bool {
-		passed := time.Since(committed)
-		rows, err := witness.Console(ctx, "SHOW REPLICATION")
-		Must(t, err)
-		age, err := time.ParseDuration(rows[0]["evidence_age_ms"] + "ms")
-		return err == nil && age+time.Millisecond < passed
-	})
-	Must(t, old.Kill())
-	Must(t, heir.Promote(ctx))
+	loseCommits(t, witness, old, heir)
 	const headline = "Shard main may have lost commits in a failover"
 	LeadsWith(t, witness.Fencepost, headline)
 	Must(t, absent.Start(ctx))
@@ -101,5 +87,54 @@ func TestLostCommitsInAFleet(t *testing.T) {
 	Must(t, witness.Start(ctx))
 	for _, m := range l.Members {
 		LeadsWith(t, m.Fencepost, "Shard main has a host that does not answer")
+	}
+}
+
+// loseCommits kills the primary once the witness has seen commits there that the heir lacks, and promotes the heir.
+func loseCommits(t *testing.T, witness *fleet.Member, old, heir *fleet.Server) {
+	t.Helper()
+	ctx := t.Context()
+	Must(t, heir.Configure(map[string]string{"primary_conninfo": ""}))
+	Await(t, "the standby receives nothing", func() bool {
+		var receivers int
+		return heir.QueryRow(ctx, "SELECT count(*) FROM pg_stat_wal_receiver", &receivers) == nil && receivers == 0
+	})
+	Must(t, old.Exec(ctx, "CREATE TABLE lost AS SELECT generate_series(1, 1000)"))
+	committed := time.Now()
+	Await(t, "the primary is probed again", func() bool {
+		passed := time.Since(committed)
+		rows, err := witness.Console(ctx, "SHOW REPLICATION")
+		Must(t, err)
+		age, err := time.ParseDuration(rows[0]["evidence_age_ms"] + "ms")
+		return err == nil && age+time.Millisecond < passed
+	})
+	Must(t, old.Kill())
+	Must(t, heir.Promote(ctx))
+}
+
+// The old primary's address leads to the new primary, as that of a Service does. The old primary is intact, and has the only copy.
+func TestLostCommitsBehindAMovingAddress(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]fleet.Config{"the only address": fleet.Moved.Config(), "one of two": {Network: network.OfPorts}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c.Members, c.Alone = 1, true
+			l := StartFleet(t, c)
+			member, old, heir := l.Members[0], l.Servers[0], l.Servers[1]
+			loseCommits(t, member, old, heir)
+			l.Net.(*network.Ports).Lead(l.ServerName(old), heir.Addr())
+			var address string
+			Await(t, "the address leads to the new primary", func() bool {
+				rows, err := member.Console(t.Context(), "SHOW REPLICATION")
+				Must(t, err)
+				address = rows[0]["host"]
+				return rows[0]["timeline"] == "2"
+			})
+			page := LeadsWith(t, member.Fencepost, "Shard main may have lost commits in a failover")
+			Mentions(t, "the status", page, "1. Save the old primary's data: first pause the cluster manager", "copy its data directory", "may have moved")
+			for _, wrong := range []string{"probably", "stop PostgreSQL on " + address, "If it lists no COMMIT"} {
+				Same(t, "it says "+wrong, strings.Contains(page, wrong), false)
+			}
+		})
 	}
 }
