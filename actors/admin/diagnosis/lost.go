@@ -32,7 +32,7 @@ func findLostCommits(d shardDiagnosis) {
 		commands = append(commands, acknowledgeCommand(d.Name, l))
 	}
 	f.step("To check what is missing, run %s in the saved directory: it lists the commits and the changed blocks. "+
-		"An error about an invalid record length marks the normal end of the WAL. If it lists records and none is a COMMIT, nothing was lost. "+
+		"An error about an invalid record length marks the normal end of the WAL. If it lists no COMMIT, nothing was lost, provided that it lists other records. "+
 		"If it lists no record, that directory lacks the WAL, so try the old primary's WAL archive. "+
 		"To read the rows, start a copy of that directory with archive_mode = off and copies of its tablespaces, where no client can reach it.", strings.Join(dumps, " or "))
 	f.step("When the data is saved, resume %s, and end this warning on the admin console: %s;", theManager(d.Row), strings.Join(commands, "; "))

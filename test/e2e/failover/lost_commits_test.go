@@ -131,8 +131,9 @@ func TestLostCommitsBehindAMovingAddress(t *testing.T) {
 				return rows[0]["timeline"] == "2"
 			})
 			page := LeadsWith(t, member.Fencepost, "Shard main may have lost commits in a failover")
-			Mentions(t, "the status", page, "1. Save the old primary's data: first pause the cluster manager", "copy its data directory", "may have moved")
-			for _, wrong := range []string{"probably", "stop PostgreSQL on " + address, "If it lists no COMMIT"} {
+			Mentions(t, "the status", page, "1. Save the old primary's data: first pause the cluster manager", "copy its data directory", "may have moved",
+				"If it lists no record, that directory lacks the WAL")
+			for _, wrong := range []string{"probably", "stop PostgreSQL on " + address} {
 				Same(t, "it says "+wrong, strings.Contains(page, wrong), false)
 			}
 		})
