@@ -85,7 +85,11 @@ func TestFindingsOfAShard(t *testing.T) {
 				r.LostCommits = lost.List{{From: "10.0.0.9:5432"}}
 			}},
 			{"may have lost commits", "!stop PostgreSQL", func(r *shard.Row) { r.LostCommits = lost.List{{From: r.Hosts[0].Host}} }},
-			{"has two primaries", "do not stop or restart the old primary", func(r *shard.Row) {
+			{"has paused reads and writes", "may lack commits", func(r *shard.Row) {
+				losePrimary(r)
+				r.Held = election.Held{Candidate: r.Hosts[1].Host, Objection: role.Withdrawn}
+			}},
+			{"has two primaries, so reads and writes are paused", "do not stop or restart the old primary", func(r *shard.Row) {
 				losePrimary(r)
 				r.Held = election.Held{Candidate: r.Hosts[1].Host, Objection: role.Contested}
 			}},
@@ -174,8 +178,8 @@ func TestCalmPage(t *testing.T) {
 		p.calm()
 		page := fetch(p, "/", "text/html")
 		top, _, _ := strings.Cut(page, "<details>")
-		has(t, top, "All shards are healthy", "available for reads", "!epoch", "!floor", "!Strength", "!Evidence")
-		has(t, page, "!demoted", "!, ms")
+		has(t, top, "All shards are healthy", "available for reads")
+		has(t, page, "!demoted", "!, ms", "!epoch", "!floor:", "!Strength", "!Evidence")
 		if strings.Index(page, `id="failovers"`) < strings.Index(page, `id="pools"`) {
 			t.Error("the empty section of failovers comes before the pools")
 		}

@@ -1,10 +1,13 @@
 package shard
 
 import (
+	"slices"
 	"time"
 
 	"github.com/rs/zerolog"
 
+	"fencepost/actors/shard/election"
+	"fencepost/actors/shard/health"
 	"fencepost/actors/shard/story"
 	"fencepost/internal/role"
 	"fencepost/internal/seldom"
@@ -18,6 +21,7 @@ type history struct {
 	transitions []Transition // the last ones, oldest first
 	counts      Counts
 	vacancy     time.Duration // how long the shard had no primary, while the election that ends it is logged
+	hasStarted  bool          // The first search for the primary is over, with or without one.
 }
 
 func (h *history) add(t Transition) {
@@ -42,8 +46,33 @@ func (a *decider) logTransition(now time.Time, level zerolog.Level, kind string,
 		a.mem.history.vacancy = 0
 		line.Float64("without_primary_seconds", float64(d.Milliseconds())/1000)
 	}
-	line.Str("host", t.Host).Uint64("epoch", t.Epoch).Str("elected", t.Elected).Stringer("state", t.State).
+	state := t.State.String()
+	if !a.mem.history.hasStarted && t.State == health.Unhealthy {
+		state = StartingInLog
+	}
+	line.Str("host", t.Host).Uint64("epoch", t.Epoch).Str("elected", t.Elected).Str("state", state).
 		Str("reason", t.Reason).Msg("shard: " + kind)
+}
+
+// StartingInLog is the state that the log gives a shard during its first search for the primary. Every shard begins as unhealthy,
+// which would alarm the reader at each start.
+const StartingInLog = "starting"
+
+// noteEndOfStart ends that search when a primary is elected. If every host has answered or failed and there is none, it logs why.
+func (a *decider) noteEndOfStart(now time.Time, rows []election.HostRow) {
+	h := &a.mem.history
+	if h.hasStarted || a.election.View().Elected != "" {
+		h.hasStarted = true
+		return
+	}
+	awaitsHost := slices.ContainsFunc(rows, func(r election.HostRow) bool { return r.Pending })
+	if len(rows) == 0 || awaitsHost || a.election.Waiting() || !a.mem.peers.ready {
+		return
+	}
+	h.hasStarted = true
+	if slices.ContainsFunc(rows, func(r election.HostRow) bool { return r.Role != election.Replica }) {
+		a.logTransition(now, zerolog.WarnLevel, "view", "", a.election.Explain(now).Tell(now))
+	}
 }
 
 // logBug logs an event that no machine expects, at most once a minute.

@@ -37,6 +37,15 @@ func TestLogInPgBouncersForm(t *testing.T) {
 	}
 }
 
+func TestStartOnATerminal(t *testing.T) {
+	t.Parallel()
+	const line = `{"shard":"main","timeline":1,"without_primary_seconds":0.02,"host":"a:5432","epoch":2,"elected":"a:5432","state":"starting",` +
+		`"reason":"r","level":"info","message":"shard: view"}` + "\n"
+	if got, want := string(worded([]byte(line), true)), `{"level":"info","message":"primary of main is now a:5432 (timeline 1)"}`; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 func TestSentences(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ fields, name, want string }{

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"fencepost/actors/shard"
 	"fencepost/internal/safetext"
 )
 
@@ -60,6 +61,11 @@ var sentences = map[string][]string{
 	"fleet: a member's settings differ": {"member $member has different settings: $settings"},
 }
 
+// firstViews word "shard: view" while a shard starts. It has not lost a primary, so the fields about that are left out on a terminal.
+var firstViews = []string{"primary of $shard is now $elected (timeline $timeline)", "primary of $shard is now $elected", "looking for the primary of $shard"}
+
+const startingField = `"state":"` + shard.StartingInLog + `"`
+
 // anyTransition words the other transitions of a shard.
 var anyTransition = []string{"shard $shard: $reason"}
 
@@ -67,7 +73,7 @@ var anyTransition = []string{"shard $shard: $reason"}
 const messageKey = `"message":"`
 
 // worded puts a sentence into the message of a line of JSON, and the constant name into the field event. With brief it drops that
-// name, empty fields and the fields that the sentence has. Other lines are returned as they are.
+// name, empty fields, the epoch and the fields that the sentence has. Other lines are returned as they are.
 func worded(line []byte, brief bool) []byte {
 	at := bytes.LastIndex(line, []byte(messageKey))
 	if at < 0 {
@@ -77,6 +83,10 @@ func worded(line []byte, brief bool) []byte {
 	forms := sentences[string(name)]
 	if forms == nil && bytes.HasPrefix(name, []byte("shard: ")) && bytes.Contains(line, []byte(`"epoch":`)) {
 		forms = anyTransition
+	}
+	isFirstView := string(name) == "shard: view" && bytes.Contains(line, []byte(startingField)) && bytes.Contains(line, []byte(`"level":"info"`))
+	if isFirstView {
+		forms = firstViews
 	}
 	if forms == nil || !last {
 		return line
@@ -92,7 +102,8 @@ func worded(line []byte, brief bool) []byte {
 			return fmt.Appendf(nil, `%s"event":"%s","message":%s}`+"\n", line[:at], name, quoted)
 		}
 		for key := range e {
-			if e[key] == "" || slices.Contains(used, key) {
+			isDetail := key == "epoch" || isFirstView && key != "time" && key != "level"
+			if e[key] == "" || isDetail || slices.Contains(used, key) {
 				delete(e, key)
 			}
 		}

@@ -63,8 +63,9 @@ func explainCommand() *cobra.Command {
 	return consoleCommand(&cobra.Command{
 		Use:   "explain [SHARD]",
 		Short: "Explain a shard's state and its choice of primary, and what to do",
-		Long: `Explain how a shard's primary was chosen, when it would change, how many clients
-are waiting, and what to do. Without a name it explains every shard.` + consoleHelp,
+		Long: `Say what is wrong and what to do, and name each shard's primary. If something is
+wrong, also explain how the primary was chosen, when it would change, and how
+many clients are waiting. Without a name it explains every shard.` + consoleHelp,
 		Args: cobra.MaximumNArgs(1),
 	}, func(c *cobra.Command, console *top.Console, args []string) error {
 		return console.Explain(c.Context(), c.OutOrStdout(), strings.Join(args, ""))

@@ -25,6 +25,8 @@ type Shard struct {
 	*survey.Shard
 	Hosts       []Host
 	Explanation []prose.Topic
+	// Brief takes the place of Explanation in SHOW EXPLANATIONS while nothing is wrong. It is nil if it would leave out something unusual.
+	Brief []prose.Topic
 }
 
 // Diagnose returns the findings of this member together with those that the others have sent.
@@ -35,7 +37,7 @@ func Diagnose(s *survey.Survey) *Diagnosis {
 	var shards []Shard
 	for i := range s.Shards {
 		shard := &s.Shards[i]
-		shards = append(shards, Shard{Shard: shard, Hosts: hostsInBrief(shard.Row), Explanation: explain(shard, s)})
+		shards = append(shards, Shard{Shard: shard, Hosts: hostsInBrief(shard.Row), Explanation: explain(shard, s), Brief: explainBriefly(shard, s)})
 	}
 	slices.SortStableFunc(shards, func(a, b Shard) int { return found.rank(a.Name) - found.rank(b.Name) })
 	return &Diagnosis{Findings: found, Consoles: found.firstConsoles(s), Member: safetext.Line(ownName(s.Fleet)), Shards: shards}

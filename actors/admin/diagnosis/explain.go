@@ -64,12 +64,53 @@ func explain(d *survey.Shard, s *survey.Survey) []prose.Topic {
 	default:
 		e.say("%s are empty.", queues)
 	}
+	e.lastFailover(d)
+	return e.topics
+}
+
+// explainBriefly names the primary and the standbys of a shard that has nothing else to tell. It returns nil for any other shard.
+func explainBriefly(d *survey.Shard, s *survey.Survey) []prose.Topic {
+	if d.Row == nil || !serves(d.Row) || d.Queue.Waiting > 0 || s.LoopsError != "" {
+		return nil
+	}
+	e := &explanation{Row: d.Row, now: s.At}
+	e.topic("Primary")
+	if e.Static || e.View.Static || ReplicasOnly(e.Row) {
+		e.primary()
+	} else {
+		e.say("%s", e.tenure())
+	}
+	var standbys []string
+	for i := range e.Hosts {
+		switch h := &e.Hosts[i]; {
+		case HostRole(h) == roleStandby:
+			standbys = append(standbys, string(h.Host)+" is a standby.")
+		case !h.Elected:
+			return nil
+		}
+	}
+	if standbys != nil {
+		e.topics = append(e.topics, prose.Topic{Name: "Hosts", Sentences: standbys})
+	}
+	e.lastFailover(d)
+	return e.topics
+}
+
+func (e *explanation) lastFailover(d *survey.Shard) {
 	if all := d.Stories; len(all) > 0 && !all[len(all)-1].Elected.IsZero() {
 		s := all[len(all)-1]
 		e.topic("Last failover")
 		e.say("%s at %s. %s", prose.Title(s), prose.UTC(s.Elected), prose.Summary(s))
 	}
-	return e.topics
+}
+
+// tenure says since when the elected host is the primary.
+func (e *explanation) tenure() string {
+	age := prose.Duration(e.now.Sub(e.View.Since))
+	if e.Counts.Elections == 1 {
+		return fmt.Sprintf("%s is the primary. This process found it %s ago, and has used no other.", e.View.Elected, age)
+	}
+	return fmt.Sprintf("%s has been the primary for %s.", e.View.Elected, age)
 }
 
 func (e *explanation) primary() {
@@ -88,12 +129,7 @@ func (e *explanation) primary() {
 			}
 		}
 	default:
-		age := prose.Duration(e.now.Sub(v.Since))
-		if e.Counts.Elections == 1 {
-			e.say("%s is the primary. This process found it %s ago, and has used no other. Reason: %s.", v.Elected, age, v.Why)
-		} else {
-			e.say("%s has been the primary for %s. Reason: %s.", v.Elected, age, v.Why)
-		}
+		e.say("%s Reason: %s.", e.tenure(), v.Why)
 		if e.Doubt != "" {
 			e.say("Its role has been unconfirmed for %s: %s.", prose.Duration(e.now.Sub(e.DoubtSince)), e.Doubt)
 		}

@@ -13,7 +13,7 @@ import (
 
 // barredCopy reports that the only writable server is one that must not be elected.
 func (d shardDiagnosis) barredCopy() {
-	f := d.addStop(Outage, fmt.Sprintf("has paused writes, because the writable server %s may lack commits", d.Held.Candidate))
+	f := d.addStop(Outage, fmt.Sprintf("has paused reads and writes, because the writable server %s may lack commits", d.Held.Candidate))
 	f.fact("%s gets no writes: %s.", d.Held.Candidate, d.Held.Why)
 	d.addHint(f)
 	f.step("Save the data of the server that you give up before you rewind or rebuild it.")
@@ -26,7 +26,7 @@ func (d shardDiagnosis) twoPrimaries() {
 	if d.knowsOldPrimary() {
 		old = string(d.Held.OldPrimary)
 	}
-	f := d.addStop(Outage, "has two primaries, so writes are paused")
+	f := d.addStop(Outage, "has two primaries, so reads and writes are paused")
 	f.fact("%s was promoted, and %s is still writable by direct connections.", promoted, old)
 	if hint := d.hint(); hint != "" {
 		f.fact("%s", hint)

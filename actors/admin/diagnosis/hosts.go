@@ -53,7 +53,7 @@ func hostState(r *shard.Row, h *shard.HostRow) (string, Severity) {
 	case IsSilent(h):
 		return "does not answer", Critical
 	case h.Elected && r.View.Elected == "":
-		return "writes wait", Warning
+		return "clients wait", Warning
 	case h.Elected && (r.Doubt != "" || r.State != health.Healthy):
 		return "being checked", Warning
 	case h.Elected:

@@ -121,7 +121,7 @@ func findNoWrites(d shardDiagnosis) {
 	case d.Held.Candidate != "":
 		d.barredCopy()
 	case withheldPrimary(d.Row) != "":
-		f := d.addStop(Outage, "has stopped writes to its primary")
+		f := d.addStop(Outage, "has paused reads and writes on its primary")
 		f.fact("%s gets no writes: %s.", withheldPrimary(d.Row), d.View.Explanation.Tell(d.now))
 		step := "Finish the switchover if one is under way."
 		if d.check.Fleet != nil {

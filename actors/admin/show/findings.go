@@ -19,14 +19,19 @@ func (x *Request) diagnose() *diagnosis.Diagnosis {
 func Explanations(d *diagnosis.Diagnosis) *Table {
 	t := &Table{Columns: "sss", Names: []string{"shard", "topic", "text"}}
 	for i, shard := range d.Shards {
-		topics := findingTopics(d.FindingsOf(shard.Name), d.Consoles)
+		found := d.FindingsOf(shard.Name)
+		topics := findingTopics(found, d.Consoles)
 		if i == 0 && d.BlindSpot() != "" {
 			topics = append(topics, prose.Topic{Name: "Not checked", Sentences: []string{d.BlindSpot()}})
 		}
 		if d.Member != "" {
 			topics = append(topics, prose.Topic{Name: "This member", Sentences: []string{"You are on member " + d.Member + ". What follows is only its own view."}})
 		}
-		for _, topic := range append(topics, shard.Explanation...) {
+		description := shard.Explanation
+		if shard.Brief != nil && !slices.ContainsFunc(found, (*diagnosis.Finding).IsProblem) {
+			description = shard.Brief
+		}
+		for _, topic := range append(topics, description...) {
 			for _, sentence := range topic.Sentences {
 				t.Add(shard.Name, topic.Name, sentence)
 			}

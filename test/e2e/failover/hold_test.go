@@ -72,6 +72,7 @@ func TestMistakenPromotionIsHeld(t *testing.T) {
 	Promoted(t, copied)
 	holdsWrites(g, primary, copied)
 	withShortWait(g, func() { g.NoPrimary(primary.Addr(), copied.Addr(), "ACCEPT main", forgetHint) })
+	LeadsWith(t, g.Pooler.Fencepost, "Shard main has two primaries, so reads and writes are paused")
 	Await(t, "explain says that nobody writes to the copy", func() bool {
 		_, ofCopy, _ := strings.Cut(explained(g), copied.Addr()+" has written at least")
 		return strings.Contains(ofCopy, "It has committed no write")

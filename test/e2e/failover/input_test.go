@@ -38,6 +38,7 @@ func TestAllStandbys(t *testing.T) {
 	g.Reads("standby", standby)
 	g.Reads("prefer-standby", standby)
 	g.LoginRefused(standby.Addr() + ": it is in recovery")
+	g.Logs(`"level":"warn"`, "main has no primary: ", standby.Addr()+": it is in recovery")
 	g.Promote(standby)
 	g.Elects(standby, "healthy")
 	g.Writes(standby)
