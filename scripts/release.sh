@@ -21,6 +21,7 @@ for ARCH in $ARCHES; do
 	name=$to/fencepost-$VERSION-linux-$ARCH
 	GOOS=linux GOARCH=$ARCH go build -trimpath -ldflags "-s -w -X main.version=$VERSION $(scripts/commit.sh)" -o $stage/fencepost ./cmd/fencepost
 	install -D $stage/fencepost "out/image/$ARCH/fencepost"
+	ln -s fencepost "out/image/$ARCH/pgbouncer"
 	archive "$name.tar.gz" -C out --transform "s/^stage/fencepost-$VERSION/" stage
 	cyclonedx-gomod bin -json -std -noserial -version "v$VERSION" -output "$name.cdx.json" $stage/fencepost
 	for kind in deb rpm; do nfpm package -f packaging/linux/nfpm.yaml -p $kind -t $to; done

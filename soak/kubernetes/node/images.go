@@ -33,6 +33,7 @@ func (f Folders) BuildFencepostImage(ctx context.Context, name, containerfile, b
 	defer try.Catch(&err)
 	dir := f.makeContext(name)
 	try.To(program.RunIn(dir, "install", "-D", binary, runtime.GOARCH+"/fencepost"))
+	try.To(os.Symlink("fencepost", filepath.Join(dir, runtime.GOARCH, "pgbouncer")))
 	try.To(program.RunIn(dir, "install", "-d", "docs", "writable/tmp", "writable/var/lib/fencepost"))
 	try.To(os.WriteFile(filepath.Join(dir, "LICENSES"), nil, 0o644))
 	f.build(ctx, name, containerfile, dir)
