@@ -29,6 +29,7 @@ type answers struct {
 
 func initCommand() *cobra.Command {
 	var a answers
+	var preceding precedingFlags
 	c := &cobra.Command{
 		Use:   "init [FILE]",
 		Short: "Write a first settings file",
@@ -38,7 +39,9 @@ the user and the password unless flags give them. It never overwrites a file.
 Give a password literally, or as env:NAME or file:PATH. Paths are relative to the
 settings file. With --join it writes one file for all members of a fleet.`,
 		Example: "  fencepost init --hosts 10.0.0.1,10.0.0.2 --user app --password env:APP_PASSWORD",
-		Args:    cobra.MaximumNArgs(1),
+		Args: func(c *cobra.Command, args []string) error {
+			return cmp.Or(preceding.refuseSplitList(args), cobra.MaximumNArgs(1)(c, args))
+		},
 		RunE: func(c *cobra.Command, args []string) error {
 			path := localConfig
 			if len(args) > 0 {
@@ -71,6 +74,7 @@ settings file. With --join it writes one file for all members of a fleet.`,
 	f.BoolVar(&a.resolveCommits, "resolve-commits", false, "find out if a commit survived a failover")
 	c.MarkFlagsRequiredTogether("tls-cert", "tls-key")
 	c.MarkFlagsMutuallyExclusive("join", "fleet")
+	preceding = watchFlags(f)
 	return c
 }
 
@@ -211,12 +215,13 @@ func (a *answers) write(path string, out io.Writer) error {
 	if err != nil {
 		return err
 	}
+	var checked *config.Config
 	for _, d := range all {
 		if _, err := os.Lstat(d.path); err == nil {
 			return fmt.Errorf("%s exists: remove it, or name another file", d.path)
 		}
 		d.variables = "" // They are not set yet, so the check uses plain values.
-		if _, err := config.Parse(d.path, a.text(d)); err != nil {
+		if checked, err = config.Parse(d.path, a.text(d)); err != nil {
 			return fmt.Errorf("the settings would not work, so no file was written:\n%w", err)
 		}
 	}
@@ -237,6 +242,15 @@ func (a *answers) write(path string, out io.Writer) error {
 			return err
 		}
 		a.reportWritten(d, out)
+	}
+	for _, w := range checked.Warnings() {
+		fmt.Fprintln(out, "warning:", w)
+	}
+	for _, advice := range checked.Advice() {
+		fmt.Fprintln(out, "advice:", advice)
+	}
+	if checked.Fleet != nil {
+		fmt.Fprintln(out, describeFleetLimit(checked.Fleet))
 	}
 	if len(all) > 1 {
 		fmt.Fprintln(out, "Each member needs its own file. Repeat the steps below for each.")

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"fencepost/internal/config"
+	"fencepost/supervisor/checkup"
 )
 
 // sharedDraft plans the one file that all members run.
@@ -36,6 +37,7 @@ func (a *answers) sharedDraft(path string) ([]draft, error) {
 		written = join[0]
 	}
 	d.fleet = "\n[fleet]\n" + keys("name", "main", "join", written, "fleet_size", a.expectedMembers(), "secret_key", newFleetKey())
+	d.fleet += fleetLimitLines(a.expectedMembers())
 	d.listen = cmp.Or(a.listen, "*")
 	if isOneMachine {
 		d.listen = cmp.Or(a.listen, "127.0.0.1")
@@ -69,11 +71,29 @@ func (a *answers) numberedDrafts(path string) ([]draft, error) {
 			listen: cmp.Or(a.listen, m.Addr().String()),
 			port:   a.port + 10*before[m.Addr()],
 			fleet: "\n[fleet]\n" + keys("name", "main", "member", fmt.Sprint("member-", i+1), "peer_id", i+1, "bind", m, "join", members,
-				"fleet_size", len(members), "secret_key", key),
+				"fleet_size", len(members), "secret_key", key) + fleetLimitLines(len(members)),
 		})
 		before[m.Addr()]++
 	}
 	return all, nil
+}
+
+// fleetLimitLines keep all members together within PostgreSQL's default max_connections, if that is possible.
+func fleetLimitLines(members int) string {
+	limit := checkup.DefaultFleetLimit(members)
+	if limit == 0 {
+		return ""
+	}
+	return "# This fits PostgreSQL's default max_connections of 100. If your servers allow more, raise it by as much.\n" +
+		keys("fleet_max_server_connections", limit)
+}
+
+func describeFleetLimit(fleet *config.Fleet) string {
+	if fleet.MaxServerConnections == 0 {
+		return "So many members need a max_connections above PostgreSQL's default. The check below compares the file with your servers."
+	}
+	return fmt.Sprintf("The members share %d connections to each server. If max_connections is above 100, raise fleet_max_server_connections.",
+		fleet.MaxServerConnections)
 }
 
 func withFleetPort(addr string) string {

@@ -4,23 +4,52 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"fencepost/internal/config"
 	"fencepost/internal/pgerr"
 )
 
-// adviseOnLogin says what to do after every attempt to log in to the console has failed. lastFailure is nil if the settings offered
-// no way to try. origin names where the address and the user came from, because a default settings file may not be the intended one.
+// adviseOnLogin says what to do after every attempt to log in to the console has failed. origin names where the address and the user
+// came from, because a default settings file may not be the intended one.
 func adviseOnLogin(origin string, lastFailure error) error {
 	refusal, wasRefused := errors.AsType[*pgconn.PgError](lastFailure)
-	if wasRefused && refusal.Code == pgerr.InvalidPassword {
+	switch {
+	case !wasRefused:
+		return errUnreachable(origin)
+	case refusal.Code == pgerr.InvalidPassword:
 		return fmt.Errorf("cannot log in to the console with %s: the password is missing or wrong. "+
 			"Supply it in PGPASSWORD or ~/.pgpass, or use the settings file as the user that runs Fencepost", origin)
 	}
-	network, isNetworkError := errors.AsType[*net.OpError](lastFailure)
-	if !wasRefused && isNetworkError && network.Op == "dial" {
-		return fmt.Errorf("cannot reach Fencepost at the address in %s. Start Fencepost, or choose another process with -c or -d", origin)
+	return errNoConsoleUser(origin)
+}
+
+// adviseWithoutLogin is for settings that offer no login to try. A user would help only if the process runs.
+func adviseWithoutLogin(cfg *config.Config) error {
+	isListening := acceptsConnections("unix", cfg.Fencepost.UnixSocket())
+	for _, address := range cfg.Fencepost.ListenAddresses() {
+		isListening = isListening || acceptsConnections("tcp", address)
 	}
+	if isListening {
+		return errNoConsoleUser(cfg.Path)
+	}
+	return errUnreachable(cfg.Path)
+}
+
+func acceptsConnections(network, address string) bool {
+	conn, err := net.DialTimeout(network, address, 2*time.Second)
+	if err == nil {
+		conn.Close()
+	}
+	return err == nil
+}
+
+func errUnreachable(origin string) error {
+	return fmt.Errorf("cannot reach Fencepost at the address in %s. Start Fencepost, or choose another process with -c or -d", origin)
+}
+
+func errNoConsoleUser(origin string) error {
 	return fmt.Errorf("cannot log in to the console with %s; it needs a user from admin_users or stats_users (see --help)", origin)
 }

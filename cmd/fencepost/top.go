@@ -115,6 +115,9 @@ func loginCommand[S any](c *cobra.Command, connect func(context.Context, *pgconn
 				return fmt.Errorf("%w\nTo connect without a settings file, give a member's address and a console user: -d %q", err, "host=10.0.0.9 port=6432 user=ops")
 			}
 			ways = consoleLogins(cfg)
+			if len(ways) == 0 {
+				return errors.Join(adviseWithoutLogin(cfg), err)
+			}
 			origin = cfg.Path
 			mistakes = err
 		}

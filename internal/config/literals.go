@@ -56,6 +56,7 @@ func (r *reader) warnOfLiterals(raw any, at []string) {
 			r.warnOfLiterals(element, append(slices.Clone(at), key))
 		}
 	case string:
+		r.warnOfMisspeltReference(value, at)
 		key := at[len(at)-1]
 		acceptsEnv := slices.Contains(secretKeys, key) || slices.Contains(ownKeys[at[0]], key)
 		isUnexpanded := shellVariable.MatchString(value)

@@ -28,7 +28,7 @@ drain_close_port = true
 	// RecommendedShardSettings belong in each [shards.NAME].
 	RecommendedShardSettings = `# Make writes wait if a standby is promoted while the primary is running.
 on_promotion = "hold"
-# Send no reads to a standby that lags more than this.
+# Standbys serve queries only if you set reads, or a client asks for one. Then skip a standby that lags more than this.
 max_lag_time = "30s"
 `
 )

@@ -39,9 +39,7 @@ func (l *lab) runInit(ctx context.Context) {
 		"listen_addr":     "env:MEMBER_HOST",
 		"unix_socket_dir": "env:MEMBER_SOCKETS",
 	}})
-	if l.options.Limit > 0 {
-		l.edit(product.Settings{"fleet": {"fleet_max_server_connections": l.options.Limit}})
-	}
+	l.edit(product.Settings{"fleet": {"fleet_max_server_connections": l.options.Limit}}) // 0 removes the limit that init writes.
 }
 
 // loneSettings are those that init writes for a process without a fleet.
