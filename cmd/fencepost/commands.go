@@ -27,6 +27,10 @@ func root() *cobra.Command {
 		Long: `Fencepost pools connections to PostgreSQL. Applications connect to it with their
 ordinary driver, as if it were the server.
 
+  fencepost serve postgres://USER@HOST1,HOST2/DATABASE
+
+For more than a URL can say:
+
   fencepost init                    write a first settings file
   fencepost check fencepost.toml    look for mistakes in it
   fencepost serve fencepost.toml    run
@@ -56,10 +60,18 @@ func counted(n int, noun string) string {
 func serveCommand() *cobra.Command {
 	var o options
 	c := &cobra.Command{
-		Use:        "serve [FILE]",
+		Use:        "serve [FILE | URL]",
 		SuggestFor: []string{"start", "run"},
 		Short:      "Run in the foreground",
 		Long: `Run in the foreground until a signal or the console ends it.
+
+With a URL it needs no file, and runs what init would write. List the primary and
+its standbys in any order. The password comes from the URL, PGPASSWORD or
+~/.pgpass, and clients log in with it too. The flags for the address, the port
+and TLS apply only to a URL.
+
+  fencepost serve postgres://app@pg1,pg2/app
+  fencepost serve env:DATABASE_URL --listen '*'
 
 Signals:
   SIGTERM          refuse new clients after drain_grace, serve the others for
@@ -78,23 +90,24 @@ Signals:
 	}
 	c.Flags().BoolVarP(&o.reboot, "reboot", "R", false, rebootUsage)
 	c.Flags().DurationVar(&o.linger, "linger", 0, "keep serving existing clients this long after a new process takes over the sockets")
-	configFlag(c, &o.path)
+	acceptURL(c, &o)
 	return c
 }
 
 func checkCommand() *cobra.Command {
-	var path string
+	var o options
 	var connect, isStrict bool
 	c := &cobra.Command{
-		Use:        "check [FILE]",
+		Use:        "check [FILE | URL]",
 		SuggestFor: []string{"validate", "test"},
 		Short:      "Check a settings file and report every problem",
 		Args:       fileArgument,
 		RunE: func(c *cobra.Command, _ []string) error {
-			cfg, err := options{path: path}.load()
+			cfg, err := o.load()
 			if err != nil {
 				return err
 			}
+			path := cfg.Path
 			mistakes := cfg.Mistakes()
 			var servers bytes.Buffer // It is printed last, and decides the first line.
 			isSound := true
@@ -121,9 +134,9 @@ func checkCommand() *cobra.Command {
 			return err
 		},
 	}
-	configFlag(c, &path)
 	c.Flags().BoolVar(&connect, "connect", false, "also try the logins of monitors and clients at every host")
 	c.Flags().BoolVar(&isStrict, "strict", false, "fail on warnings too")
+	acceptURL(c, &o)
 	return c
 }
 

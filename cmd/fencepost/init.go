@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/BurntSushi/toml"
@@ -16,6 +17,7 @@ import (
 	"golang.org/x/term"
 
 	"fencepost/internal/config"
+	"fencepost/internal/config/connurl"
 )
 
 // answers are the choices that init writes into settings.
@@ -25,29 +27,31 @@ type answers struct {
 	listen, cert, key, serverCA          string
 	port, fleetSize                      int
 	service, resolveCommits              bool
+	// url has the further parameters of a URL. It is empty if the flags have named the servers.
+	url connurl.URL
 }
 
 func initCommand() *cobra.Command {
 	var a answers
 	var preceding precedingFlags
 	c := &cobra.Command{
-		Use:   "init [FILE]",
+		Use:   "init [URL] [FILE]",
 		Short: "Write a first settings file",
 		Long: `Write a first settings file, by default fencepost.toml. It asks for the servers,
-the user and the password unless flags give them. It never overwrites a file.
+the user and the password unless a URL or flags give them. It never overwrites
+a file.
 
 Give a password literally, or as env:NAME or file:PATH. Paths are relative to the
 settings file. With --join it writes one file for all members of a fleet.`,
-		Example: "  fencepost init --hosts 10.0.0.1,10.0.0.2 --user app --password env:APP_PASSWORD",
-		Args: func(c *cobra.Command, args []string) error {
-			return cmp.Or(preceding.refuseSplitList(args), cobra.MaximumNArgs(1)(c, args))
-		},
+		Example: `  fencepost init postgres://app@10.0.0.1,10.0.0.2/app
+  fencepost init --hosts 10.0.0.1,10.0.0.2 --user app --password env:APP_PASSWORD`,
 		RunE: func(c *cobra.Command, args []string) error {
-			path := localConfig
-			if len(args) > 0 {
-				path = args[0]
-			} else if a.service && len(a.fleet) == 0 {
-				path = defaultConfig
+			if err := preceding.refuseSplitList(args); err != nil {
+				return err
+			}
+			path, err := a.takeArguments(args)
+			if err != nil {
+				return err
 			}
 			if err := a.ask(c.InOrStdin(), c.ErrOrStderr()); err != nil {
 				return err
@@ -62,20 +66,48 @@ settings file. With --join it writes one file for all members of a fleet.`,
 	f.StringVar(&a.password, "password", "", "that user's password")
 	f.StringVar(&a.admin, "admin", "ops", "user of the console")
 	f.StringVar(&a.adminPassword, "admin-password", "", "that user's password (default: a random one)")
-	f.StringVar(&a.listen, "listen", "", "address for clients (default: 127.0.0.1; in a fleet, * or the member's)")
-	f.IntVar(&a.port, "port", 6432, "port for clients; HTTP uses this port + 1")
-	f.StringVar(&a.cert, "tls-cert", "", "require TLS from clients; Fencepost's certificate")
-	f.StringVar(&a.key, "tls-key", "", "the key of that certificate")
-	f.StringVar(&a.serverCA, "server-ca", "", "require TLS to servers, and verify them with this CA")
+	a.addURLFlags(c, "address for clients (default: 127.0.0.1; in a fleet, * or the member's)")
 	f.StringSliceVar(&a.join, "join", nil, "a fleet's DNS name, or its members: host[:7946],...")
 	f.IntVar(&a.fleetSize, "fleet-size", 0, "members to expect (default: as in --join, at least 2)")
 	f.StringSliceVar(&a.fleet, "fleet", nil, "write a numbered file for each member: ip[:7946],...")
 	f.BoolVar(&a.service, "service", false, "use the directories of the systemd unit")
 	f.BoolVar(&a.resolveCommits, "resolve-commits", false, "find out if a commit survived a failover")
-	c.MarkFlagsRequiredTogether("tls-cert", "tls-key")
 	c.MarkFlagsMutuallyExclusive("join", "fleet")
 	preceding = watchFlags(f)
 	return c
+}
+
+// addURLFlags defines the flags that init shares with the commands that take a URL in the place of a file.
+func (a *answers) addURLFlags(c *cobra.Command, listenUsage string) {
+	f := c.Flags()
+	f.StringVar(&a.listen, "listen", "", listenUsage)
+	f.IntVar(&a.port, "port", defaultPort, "port for clients; HTTP uses this port + 1")
+	f.StringVar(&a.cert, "tls-cert", "", "require TLS from clients; Fencepost's certificate")
+	f.StringVar(&a.key, "tls-key", "", "the key of that certificate")
+	f.StringVar(&a.serverCA, "server-ca", "", "require TLS to servers, and verify them with this CA")
+	c.MarkFlagsRequiredTogether("tls-cert", "tls-key")
+}
+
+// takeArguments takes the answers that a URL gives, if there is one, and returns the path of the file to write.
+func (a *answers) takeArguments(args []string) (path string, err error) {
+	if i := slices.IndexFunc(args, isURL); i >= 0 {
+		err = a.takeURL(args[i])
+		if err == nil && a.password == "" {
+			err = a.findPassword()
+		}
+		args = slices.Concat(args[:i], args[i+1:])
+	}
+	switch {
+	case err != nil:
+		return "", err
+	case len(args) > 1 || slices.ContainsFunc(args, isURL):
+		return "", errors.New("name at most one URL and one file")
+	case len(args) == 1:
+		return args[0], nil
+	case a.service && len(a.fleet) == 0:
+		return defaultConfig, nil
+	}
+	return localConfig, nil
 }
 
 // ask completes the answers that have no default.
@@ -102,7 +134,7 @@ func (a *answers) ask(in io.Reader, out io.Writer) error {
 			return fmt.Errorf("an answer or --%s is needed", q.flag)
 		}
 	}
-	if a.user == a.admin {
+	if a.user == a.admin || a.admin == "" {
 		return errors.New("the console needs a user of its own: choose another --admin")
 	}
 	a.hosts = strings.Fields(strings.ReplaceAll(hosts, ",", " "))
@@ -113,6 +145,8 @@ func (a *answers) ask(in io.Reader, out io.Writer) error {
 type draft struct {
 	path, listen, fleet string
 	port                int
+	// state is the state file, and socketDir the directory of the Unix socket. "" means none.
+	state, socketDir string
 	// variables is set if members share the file and one machine, and so differ in their environment. It has the first member's values.
 	variables string
 }
@@ -127,7 +161,23 @@ func (a *answers) drafts(path string) ([]draft, error) {
 	case len(a.fleet) > 0:
 		return a.numberedDrafts(path)
 	}
-	return []draft{{path: path, listen: cmp.Or(a.listen, "127.0.0.1"), port: a.port}}, nil
+	return []draft{a.loneDraft(path)}, nil
+}
+
+// loneDraft plans the file of a process without a fleet. The drafts for a fleet begin with it.
+func (a *answers) loneDraft(path string) draft {
+	d := draft{
+		path:      path,
+		listen:    cmp.Or(a.listen, "127.0.0.1"),
+		port:      a.port,
+		state:     strings.TrimSuffix(filepath.Base(path), ".toml") + ".state",
+		socketDir: defaultSocketDir,
+	}
+	if a.service {
+		d.state = serviceStateDir + "/main.state"
+		d.socketDir = "/run/fencepost"
+	}
+	return d
 }
 
 // keys is a line of TOML for each key and value.
@@ -142,47 +192,39 @@ func keys(pairs ...any) (text string) {
 func (a *answers) text(d draft) []byte {
 	var port any = d.port
 	http := fmt.Sprint("127.0.0.1:", d.port+1)
-	state := strings.TrimSuffix(filepath.Base(d.path), ".toml") + ".state"
-	if a.service {
-		state = "/var/lib/fencepost/main.state"
-	}
 	if d.variables != "" {
-		port, http, state = "env:MEMBER_PORT", "env:MEMBER_HTTP", "env:MEMBER_STATE"
+		port, http, d.state = "env:MEMBER_PORT", "env:MEMBER_HTTP", "env:MEMBER_STATE"
 		d.fleet += keys("member", "env:MEMBER_NAME", "bind", "env:MEMBER_BIND")
 	}
-	own := keys("listen_addr", d.listen, "listen_port", port, "admin_http", http, "admin_users", []string{a.admin},
-		"pool_mode", "transaction", "default_pool_size", 20)
-	if a.service {
-		own += keys("unix_socket_dir", "/run/fencepost")
+	own := keys("listen_addr", d.listen, "listen_port", port, "admin_http", http)
+	users := fmt.Sprintf("[%s]\n%s", toml.Key{"users", a.user}, keys("password", a.password))
+	if a.admin != "" {
+		own += keys("admin_users", []string{a.admin})
+		users += "\n# The console's user. PostgreSQL need not know it.\n"
+		users += fmt.Sprintf("[%s]\n%s", toml.Key{"users", a.admin}, keys("password", a.adminPassword))
+	}
+	own += keys("pool_mode", "transaction", "default_pool_size", 20)
+	if d.socketDir != defaultSocketDir {
+		own += keys("unix_socket_dir", d.socketDir)
 	}
 	if a.cert != "" {
 		own += keys("client_tls_sslmode", "require", "client_tls_cert_file", a.cert, "client_tls_key_file", a.key)
 	}
-	if a.serverCA != "" {
-		own += keys("server_tls_sslmode", "verify-full", "server_tls_ca_file", a.serverCA)
-	}
+	own += a.serverLines()
 	own += config.RecommendedProcessSettings
 	if d.fleet != "" {
 		own += config.RecommendedMemberSettings
 	}
 	own += a.resolveCommitsLines()
-	shard := keys("hosts", a.hosts, "monitor_user", a.user, "state_file", state) + config.RecommendedShardSettings
+	shard := keys("hosts", a.hosts, "monitor_user", a.user, "state_file", d.state) + config.RecommendedShardSettings
 	return fmt.Appendf(nil, `# "fencepost example" prints every setting with its meaning.
 [fencepost]
 %s
 # One primary and its standbys, in any order.
 [shards.main]
 %s
-# Every database of these servers, under its own name.
-[databases."*"]
-shard = "main"
-
-[%s]
 %s
-# The console's user. PostgreSQL need not know it.
-[%s]
-%s%s`, own, shard,
-		toml.Key{"users", a.user}, keys("password", a.password), toml.Key{"users", a.admin}, keys("password", a.adminPassword), d.fleet)
+%s%s`, own, shard, a.databaseSections(), users, d.fleet)
 }
 
 // resolveCommitsLines turns the setting on, or offers it in a comment.
@@ -263,8 +305,8 @@ func (a *answers) write(path string, out io.Writer) error {
 
   fencepost check --connect %[2]s
   %[3]s
-  psql -h %[4]s -p %[5]d -U %[6]s postgres
+  psql -h %[4]s -p %[5]d -U %[6]s %[7]s
   fencepost console 'SHOW SHARDS' %[2]s
-`, a.admin, all[0].path, start, strings.Replace(all[0].listen, "*", "127.0.0.1", 1), a.port, a.user)
+`, a.admin, all[0].path, start, strings.Replace(all[0].listen, "*", "127.0.0.1", 1), a.port, a.user, cmp.Or(a.url.Database, "postgres"))
 	return nil
 }

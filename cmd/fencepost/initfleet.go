@@ -16,7 +16,7 @@ import (
 
 // sharedDraft plans the one file that all members run.
 func (a *answers) sharedDraft(path string) ([]draft, error) {
-	d := draft{path: path, port: a.port}
+	d := a.loneDraft(path)
 	var join []string
 	hosts := map[string]bool{}
 	isOneMachine := true
@@ -66,13 +66,13 @@ func (a *answers) numberedDrafts(path string) ([]draft, error) {
 	key := newFleetKey()
 	before := map[netip.Addr]int{}
 	for i, m := range members {
-		all = append(all, draft{
-			path:   fmt.Sprintf("%s-%d.toml", strings.TrimSuffix(path, ".toml"), i+1),
-			listen: cmp.Or(a.listen, m.Addr().String()),
-			port:   a.port + 10*before[m.Addr()],
-			fleet: "\n[fleet]\n" + keys("name", "main", "member", fmt.Sprint("member-", i+1), "peer_id", i+1, "bind", m, "join", members,
-				"fleet_size", len(members), "secret_key", key) + fleetLimitLines(len(members)),
-		})
+		d := a.loneDraft(fmt.Sprintf("%s-%d.toml", strings.TrimSuffix(path, ".toml"), i+1))
+		d.listen = cmp.Or(a.listen, m.Addr().String())
+		d.port += 10 * before[m.Addr()]
+		d.fleet = "\n[fleet]\n" + keys("name", "main", "member", fmt.Sprint("member-", i+1), "peer_id", i+1, "bind", m, "join", members,
+			"fleet_size", len(members), "secret_key", key)
+		d.fleet += fleetLimitLines(len(members))
+		all = append(all, d)
 		before[m.Addr()]++
 	}
 	return all, nil

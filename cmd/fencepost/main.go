@@ -7,6 +7,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -23,6 +24,10 @@ func main() {
 	config.HideLibpqVariables()
 	if filepath.Base(os.Args[0]) == "pgbouncer" || namesINI(os.Args[1:]) {
 		os.Args = slices.Insert(os.Args, 1, "pgbouncer")
+	}
+	if len(os.Args) > 1 && !strings.HasPrefix(os.Args[1], "-") && isURL(os.Args[1]) { // The error for an unknown command would show the password.
+		fmt.Fprintln(os.Stderr, "Error: put a command before the URL, as in: fencepost serve URL")
+		os.Exit(1)
 	}
 	if err := root().ExecuteContext(context.Background()); err != nil {
 		if e, ok := errors.AsType[exitError](err); ok {

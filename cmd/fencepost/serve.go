@@ -28,8 +28,9 @@ import (
 
 // options are how the program was started.
 type options struct {
-	path    string
-	ini     bool // path is a pgbouncer.ini, whatever its name
+	path    string  // of the settings file, or a URL
+	answers answers // the flags that go with a URL
+	ini     bool    // path is a pgbouncer.ini, whatever its name
 	daemon  bool
 	reboot  bool
 	quiet   bool
@@ -40,6 +41,8 @@ type options struct {
 
 // startsBackground reports whether this process only starts the one that serves.
 func (o options) startsBackground() bool { return o.daemon && os.Getenv(inBackground) == "" }
+
+func (o options) isURL() bool { return !o.ini && isURL(o.path) }
 
 func (o options) isINI() bool {
 	return o.ini || strings.HasSuffix(o.path, ".ini") || pgbouncer.FormatOf(o.path) == pgbouncer.INI
@@ -62,8 +65,11 @@ func (o options) loadForConsole() (*config.Config, error) {
 	return nil, err
 }
 
-// load reads the settings file in either format.
+// load reads the settings file in either format, or makes the settings of a URL.
 func (o options) load() (*config.Config, error) {
+	if o.isURL() {
+		return o.loadURL()
+	}
 	if o.isINI() {
 		return pgbouncer.Load(o.path)
 	}
@@ -83,6 +89,9 @@ func serve(c *cobra.Command, o options) error {
 	cfg, err := loadAndBecome(o)
 	if err != nil {
 		return err
+	}
+	if o.isURL() {
+		hideURL(o.path)
 	}
 	f := &cfg.Fencepost
 	if o.startsBackground() {
@@ -117,6 +126,9 @@ func serve(c *cobra.Command, o options) error {
 		if o.reboot && errors.Is(err, supervisor.ErrFleetBind) {
 			err = errors.Join(err, errRebootOfMember)
 		}
+		if o.isURL() {
+			err = adviseOnPorts(err, f.ListenPort)
+		}
 		if len(before) > 0 { // the process that has the port keeps its file
 			err = errors.Join(err, os.WriteFile(f.Pidfile, before, 0o644))
 		}
@@ -148,6 +160,9 @@ func logStart(log zerolog.Logger, cfg *config.Config, listeners []string, in sup
 		listeners = []string{"the sockets of systemd"}
 	}
 	line := log.Info().Str("version", version).Str("file", cfg.Path).Strs("listeners", listeners).Str("admin_http", cfg.Fencepost.AdminHTTP)
+	if shard := cfg.Shards["main"]; cfg.Path == urlPath && shard != nil { // No file shows these two.
+		line.Strs("hosts", shard.Addrs()).Str("state_file", shard.StateFile)
+	}
 	if f := cfg.Fleet; f != nil {
 		machine, _ := os.Hostname() // the start has failed if it is needed and missing
 		line.Str("fleet", f.Name).Str("member", cmp.Or(f.Member, machine)).Int("fleet_size", f.Size).Strs("join", f.Join)

@@ -83,5 +83,6 @@ func acceptFileArgument(c *cobra.Command) {
 
 func looksLikeSettings(arg string) bool {
 	isPath := strings.HasPrefix(arg, "/") || strings.HasPrefix(arg, "./")
-	return isPath || strings.HasSuffix(arg, ".toml") || strings.HasSuffix(arg, ".ini")
+	isURL := strings.HasPrefix(arg, "postgres://") || strings.HasPrefix(arg, "postgresql://") || strings.HasPrefix(arg, "env:")
+	return isPath || isURL || strings.HasSuffix(arg, ".toml") || strings.HasSuffix(arg, ".ini")
 }

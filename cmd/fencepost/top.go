@@ -25,8 +25,9 @@ const consoleHelp = `
 
 It finds the process by its settings file. It logs in on the Unix socket if you
 are the user that runs Fencepost, else as the first of admin_users and
-stats_users. For another user or member, give a connection string as for psql;
-PGPASSWORD and ~/.pgpass apply:
+stats_users. A process that serves a URL needs no file: run this command as the
+same user, and add --port if you gave it one. For another user or member, give a
+connection string as for psql; PGPASSWORD and ~/.pgpass apply:
 
   -d "host=10.0.0.9 port=6432 user=ops"`
 
@@ -100,29 +101,16 @@ func consoleCommand(c *cobra.Command, run func(*cobra.Command, *top.Console, []s
 
 // loginCommand is consoleCommand for any kind of session, which run closes.
 func loginCommand[S any](c *cobra.Command, connect func(context.Context, *pgconn.Config) (S, error), run func(*cobra.Command, S, []string) error) *cobra.Command {
-	var path, dsn string
-	configFlag(c, &path)
-	c.Flags().StringVarP(&dsn, "dsn", "d", "", "connection string or URL of a member, instead of -c")
-	c.MarkFlagsMutuallyExclusive("config", "dsn")
+	var target consoleTarget
+	target.addFlags(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		config.RestoreLibpqVariables() // a client of the console honours PGPASSWORD and the like
-		ways := []string{dsn}
-		origin := "the connection string"
-		var mistakes error // They are shown only if no login works, since they may be why.
-		if dsn == "" {
-			cfg, err := options{path: path}.loadForConsole()
-			if cfg == nil {
-				return fmt.Errorf("%w\nTo connect without a settings file, give a member's address and a console user: -d %q", err, "host=10.0.0.9 port=6432 user=ops")
-			}
-			ways = consoleLogins(cfg)
-			if len(ways) == 0 {
-				return errors.Join(adviseWithoutLogin(cfg), err)
-			}
-			origin = cfg.Path
-			mistakes = err
+		found, err := target.find(c)
+		if err != nil {
+			return err
 		}
 		var failures, lastFailure error
-		for _, way := range ways {
+		for _, way := range found.ways {
 			login, err := pgconn.ParseConfig(way)
 			if err != nil {
 				return err
@@ -134,7 +122,7 @@ func loginCommand[S any](c *cobra.Command, connect func(context.Context, *pgconn
 			failures = errors.Join(failures, errors.New(safetext.Lines(err.Error())))
 			lastFailure = err
 		}
-		return errors.Join(adviseOnLogin(origin, lastFailure), failures, mistakes)
+		return errors.Join(adviseOnLogin(found.origin, lastFailure), failures, found.mistakes)
 	}
 	acceptFileArgument(c)
 	return c

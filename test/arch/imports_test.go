@@ -31,7 +31,7 @@ var order = [][]string{
 	{"internal/room", "internal/state", "internal/tlsconf"},
 	{"internal/catalog", "internal/config", "internal/metrics"},
 	{"internal/request", "internal/outcome"},
-	{"internal/queries", "internal/replay", "internal/tracing"},
+	{"internal/queries", "internal/replay", "internal/tracing", "internal/config/connurl"},
 	{"internal/reads", "internal/eventloop", "internal/catalog/watch", "internal/standstill", "internal/config/pgbouncer", "internal/auth/directory"},
 	{"internal/auth"},
 	{"internal/auth/tokens", "internal/side"},
