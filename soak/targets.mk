@@ -47,7 +47,7 @@ soak-routine: ## six real pools on a fleet, through scaling, restarts, upgrades,
 	@$(BUILD_ENV) $(GO) run ./soak/cmd routine $(SOAKFLAGS)
 
 .PHONY: soak-kubernetes
-soak-kubernetes: ## the image and the chart on a real Kubernetes node, through rollouts, evictions and failovers (as root, with micromamba); about 12 minutes
+soak-kubernetes: ## the image and the chart on a real Kubernetes node, through rollouts, evictions and failovers (as root, with micromamba); about 13 minutes
 	$(call servers)
 	@scripts/install.sh git java node python3-venv buildah iproute2 iptables
 	@$(BUILD_ENV) $(GO) run ./soak/cmd kubernetes $(SOAKFLAGS)

@@ -37,7 +37,6 @@ password = "file:/secrets/ops-password"
 `
 
 func (l *lab) writeValues() (file string) {
-	type object = map[string]any
 	values := object{
 		"kind":        l.kind,
 		"replicas":    l.replicas,

@@ -30,6 +30,8 @@ var allStages = []stage{
 	{"move", "move", waitsForAddress, (*lab).movePrimary},
 	{"password", "password", unnoticed, (*lab).rotatePassword},
 	{"reinstall", "reinstall", unnoticed, (*lab).reinstall},
+	{"url", "url", waitsForPromotion, (*lab).serveURL},
+	{"pgbouncer", "pgbouncer", waitsForPromotion, (*lab).serveAsPgBouncer},
 }
 
 func stepNames() (names []string) {
