@@ -21,7 +21,8 @@ func TestCommandLinePage(t *testing.T) {
 		section, _, _ = strings.Cut(section, "\n## ")
 		for _, m := range regexp.MustCompile(`(?m)^ +(?:-\w, )?(--[a-z-]+)`).FindAllStringSubmatch(c.Flags().FlagUsages(), -1) {
 			where := section
-			if m[1] == "--config" || m[1] == "--dsn" {
+			isOfConsole := c.Flags().Lookup("dsn") != nil && m[1] == "--port"
+			if m[1] == "--config" || m[1] == "--dsn" || isOfConsole {
 				where = string(page)
 			}
 			if !strings.Contains(where, "`"+m[1]) {
