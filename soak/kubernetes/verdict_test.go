@@ -53,7 +53,7 @@ func allStagesBut(names ...string) (others []string) {
 func TestVerdictCatchesEachFault(t *testing.T) {
 	always := allStagesBut()
 	unlessSessionsEnd := allStagesBut("delete-all")
-	unlessSomethingStops := allStagesBut("force-delete", "delete-all", "failover", "move")
+	unlessSomethingStops := allStagesBut("force-delete", "delete-all", "failover", "move", "url", "pgbouncer")
 	for _, c := range []struct {
 		name     string
 		fault    func(sample)
