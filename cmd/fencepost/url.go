@@ -77,7 +77,7 @@ func (a *answers) findPassword() error {
 	a.password = found.Reveal()
 	isReference := strings.HasPrefix(a.password, "env:") || strings.HasPrefix(a.password, "file:")
 	if isReference || !utf8.ValidString(a.password) || found.IsSet() && !found.Plaintext() {
-		return errors.New("the URL's user needs a password in plain UTF-8. It cannot be a hash or a verifier, or begin with env: or file:")
+		return errors.New("the URL's user needs a password in plain UTF-8. It cannot begin with env: or file:, or be a hash or a verifier")
 	}
 	return nil
 }

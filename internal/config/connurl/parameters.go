@@ -70,7 +70,7 @@ func readParameters(query string) (parameters, error) {
 		}
 	}
 	if refused != nil {
-		return nil, fmt.Errorf("%s. Leave it out here. Clients can still use it in their own connections to Fencepost", strings.Join(refused, "; "))
+		return nil, fmt.Errorf("%s. Remove what is meant for clients, because Fencepost uses the URL for its own connections", strings.Join(refused, "; "))
 	}
 	return params, nil
 }
