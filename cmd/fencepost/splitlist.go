@@ -3,14 +3,15 @@ package main
 import (
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
 )
 
-// The shell splits "--hosts a, b" at the space, and b then looks like the name of the file to write. Only its position tells the two
-// apart, which the flag library does not keep.
+// The shell splits "--hosts a, b" at the space, and b then looks like the name of the file to write. Its position helps to tell the
+// two apart, and the flag library does not keep that.
 
 // precedingFlags has, by the index of each argument, the flag that stands directly before that argument.
 type precedingFlags map[int]givenFlag
@@ -45,16 +46,31 @@ func (v watchedValue) Set(value string) error {
 	return v.Value.Set(value)
 }
 
-// refuseSplitList returns an error if an argument directly follows a list, and does not look like a settings file.
+// refuseSplitList returns an error if an argument directly follows a list, and looks like more of that list.
 func (p precedingFlags) refuseSplitList(args []string) error {
 	for i, arg := range args {
-		flag := p[i]
-		hasSettingsSuffix := slices.Contains([]string{".toml", ".conf"}, filepath.Ext(arg))
-		isPath := strings.Contains(arg, "/") && !strings.HasSuffix(flag.value, ",") // A list of hosts can have socket directories.
-		if flag.isList && !hasSettingsSuffix && !isPath {
+		if flag := p[i]; flag.isList && continuesList(flag.value, arg) {
 			return fmt.Errorf("the list of --%[1]s ends at a space: write it without spaces, as in --%[1]s a,b. "+
 				"If the next word names the file to write, put it before the flags", flag.name)
 		}
 	}
 	return nil
+}
+
+var (
+	addressLike = regexp.MustCompile(`^[\d.]+$|:\d+$`)
+	digits      = regexp.MustCompile(`\d+`)
+)
+
+// continuesList reports whether a word is more likely a further host than a file. Scripts may give a file any other name.
+func continuesList(list, word string) bool {
+	if slices.Contains([]string{".toml", ".conf"}, filepath.Ext(word)) {
+		return false
+	}
+	last := list[strings.LastIndex(list, ",")+1:]
+	_, domain, _ := strings.Cut(last, ".")
+	hasComma := last == "" || strings.Contains(word, ",")
+	hasSameDomain := domain != "" && strings.HasSuffix(word, "."+domain)
+	differsInNumber := digits.ReplaceAllString(word, "0") == digits.ReplaceAllString(last, "0")
+	return hasComma || hasSameDomain || differsInNumber || addressLike.MatchString(word)
 }
