@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -18,10 +19,15 @@ const starterSocket = 3
 // Environment variables that tell a process why background started it.
 const inBackground, asSuccessor = "FENCEPOST_IN_BACKGROUND", "FENCEPOST_AS_SUCCESSOR"
 
+// commandLine is the program's name and arguments, before main inserts a command.
+var commandLine = slices.Clone(os.Args)
+
 // background starts this program again, in a session of its own and with more environment variables, and returns when it serves or has
 // failed. Until then its errors come here. The new process waits in reportServing until serving has returned.
-func background(args, env []string, serving func(pid int)) error {
-	self, err := os.Executable()
+//
+// argv begins with the name of the new process. Scripts look for the name that they have started, as in kill -USR2 $(pidof pgbouncer).
+func background(argv, env []string, serving func(pid int)) error {
+	self, err := ownPath(argv[0])
 	if err != nil {
 		return fmt.Errorf("run in the background: %w", err)
 	}
@@ -33,8 +39,8 @@ func background(args, env []string, serving func(pid int)) error {
 	unix.CloseOnExec(pair[1])
 	ours, theirs := os.NewFile(uintptr(pair[0]), "background"), os.NewFile(uintptr(pair[1]), "starter")
 	defer ours.Close()
-	c := exec.Command(self, args...)
-	c.Args[0] = "fencepost" // args has the command
+	c := exec.Command(self)
+	c.Args = argv
 	c.Env = append(config.Environ(), env...)
 	c.Stderr, c.ExtraFiles, c.SysProcAttr = os.Stderr, []*os.File{theirs}, &syscall.SysProcAttr{Setsid: true}
 	err = c.Start()
@@ -47,6 +53,22 @@ func background(args, env []string, serving func(pid int)) error {
 	}
 	serving(c.Process.Pid)
 	return nil
+}
+
+// ownPath returns a path of this program, and prefers a link with the given name. The kernel names a process after the path that was
+// executed, and pgrep and killall compare that name.
+func ownPath(name string) (string, error) {
+	self, err := os.Executable()
+	if err != nil {
+		return "", err
+	}
+	link, lookupErr := exec.LookPath(name)
+	linked, linkErr := os.Stat(link)
+	own, ownErr := os.Stat(self)
+	if errors.Join(lookupErr, linkErr, ownErr) == nil && os.SameFile(linked, own) {
+		return link, nil
+	}
+	return self, nil
 }
 
 // reportServing tells the process that waits in background that this one serves, and waits until that one is done or gone.

@@ -98,7 +98,7 @@ func serve(c *cobra.Command, o options) error {
 		if f.Logfile == "" && !f.Syslog {
 			return errors.New("a process in the background needs a logfile in its settings")
 		}
-		return background(os.Args[1:], []string{inBackground + "=1"}, func(int) {})
+		return background(commandLine, []string{inBackground + "=1"}, func(int) {})
 	}
 	file, err := openLog(f.Logfile)
 	if err != nil {

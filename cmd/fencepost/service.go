@@ -103,7 +103,7 @@ func startSuccessor(pid int, stderr io.Writer) error {
 			env = append(env, variable)
 		}
 	}
-	return background(args[1:], env, func(successor int) {
+	return background(args, env, func(successor int) {
 		notifySystemd(zerolog.New(stderr), fmt.Sprint("MAINPID=", successor))
 	})
 }

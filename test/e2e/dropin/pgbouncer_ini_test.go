@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
@@ -82,6 +83,7 @@ admin_users = ops
 	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
 	Must(t, err)
 	t.Cleanup(func() { _ = syscall.Kill(pid, syscall.SIGKILL) }) // if the test has failed
+	checkProcessName(t, pid, "pgbouncer")
 	c, err := Dial(addr)
 	Must(t, err)
 	defer c.Terminate()
@@ -124,4 +126,15 @@ admin_users = ops
 		_, err := os.Stat(at("pid"))
 		return os.IsNotExist(err), nil
 	}), "SIGINT does not end it")
+}
+
+// checkProcessName checks the names that pidof and pgrep compare: the first argument, and the kernel's name for the process.
+func checkProcessName(t *testing.T, pid int, want string) {
+	t.Helper()
+	if runtime.GOOS != "linux" {
+		return
+	}
+	firstArgument, _, _ := strings.Cut(File(t, fmt.Sprintf("/proc/%d/cmdline", pid)), "\x00")
+	Same(t, "the first argument", filepath.Base(firstArgument), want)
+	Same(t, "the kernel's name", strings.TrimSpace(File(t, fmt.Sprintf("/proc/%d/comm", pid))), want)
 }
