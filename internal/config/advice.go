@@ -31,7 +31,7 @@ func (r *reader) advise(c *Config) []Problem {
 				"shards", name, "max_lag_time")
 		}
 	}
-	if c.Fencepost.FailoverEnabled && c.canChangeAnyPrimary() {
+	if c.Fencepost.FailoverEnabled && c.inheritsMaxReconnect() {
 		recommend(`is not set, so a request that a failover interrupts fails after 10 s. Patroni and RDS can take a minute. Set it to "120s"`,
 			"fencepost", "failover_max_reconnect")
 	}
@@ -79,8 +79,11 @@ func (r *reader) adviseOnPromotion(c *Config) []Problem {
 	return advice
 }
 
-func (c *Config) canChangeAnyPrimary() bool {
-	return slices.ContainsFunc(slices.Collect(maps.Values(c.Shards)), (*Shard).canChangePrimary)
+// inheritsMaxReconnect reports whether a database that can have a failover takes failover_max_reconnect from [fencepost].
+func (c *Config) inheritsMaxReconnect() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(c.Databases)), func(db *Database) bool {
+		return !db.FailoverMaxReconnect.Set && c.Shards[db.Shard].canChangePrimary()
+	})
 }
 
 // canChangePrimary reports whether the settings let more than one server become the shard's primary.

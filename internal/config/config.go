@@ -130,6 +130,8 @@ type Translation struct {
 	Notes  []Problem                          // what Text lacks, for Warnings
 	Causes []Problem                          // what explains a problem at the same place, if there is one
 	Load   func(path string) (*Config, error) // makes it again
+	// HasBareShardKeys says that the original has no sections for shards, so a problem names a shard's key without its section.
+	HasBareShardKeys bool
 }
 
 // Parse is Parse for the text, with problems and warnings at the lines of the original. path is the original's.
@@ -149,6 +151,9 @@ func (t *Translation) places(all []Problem) []Problem {
 	for i := range all {
 		if t != nil && all[i].Line > 0 && all[i].Line <= len(t.At) {
 			all[i].At = t.At[all[i].Line-1]
+		}
+		if path := all[i].path; t != nil && t.HasBareShardKeys && len(path) == 3 && path[0] == "shards" {
+			all[i].Key = path[2]
 		}
 	}
 	return all

@@ -64,7 +64,7 @@ func checkShard(t *testing.T, c *Config, name string, shard *Shard) {
 		if h.Role == RoleAny {
 			unasked++
 		}
-		seen[h.canonical()] = true
+		seen[h.Canonical()] = true
 	}
 	if shard.Name != name || len(shard.Hosts) == 0 || len(seen) != len(shard.Hosts) || unasked > 0 && len(shard.Hosts) > 1 ||
 		shard.HasRoles() != (unasked == 0) {

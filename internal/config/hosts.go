@@ -52,7 +52,7 @@ func listRule(hosts []Host) string {
 		if h.Addr == "" {
 			return "" // wrong by itself
 		}
-		key := h.canonical()
+		key := h.Canonical()
 		if seen[key] {
 			return fmt.Sprintf("must name each address once, not %s twice", h.Addr)
 		}

@@ -85,7 +85,10 @@ func (c *Config) keepMonitorLogins(next *Config) {
 		if _, _, _, hasLogin := next.MonitorLogin(next.Shards[name]); hasLogin {
 			continue
 		}
-		oldUser, oldPassword, _, _ := c.MonitorLogin(c.Shards[name])
+		oldUser, oldPassword, _, hadLogin := c.MonitorLogin(c.Shards[name])
+		if !hadLogin {
+			continue
+		}
 		next.keptLogins[name] = keptLogin{oldUser, oldPassword}
 		rule := fmt.Sprintf("the monitors' login as %q was removed; they keep it until Fencepost stops. Set monitor_user and monitor_password", oldUser)
 		next.warnings = append(next.warnings, newProblem(rule, nil, []string{"shards", name}))

@@ -173,8 +173,8 @@ func (c *Config) ServerLogin(db *Database, clientUser string) (user string, pass
 // with its password, or with its plaintext password in [users]; without monitor_user the first, by name, of the databases
 // on the shard with a user and a plaintext password, else of [users]. With auth_type trust, any or cert and no password to be found it
 // is the same without one, and likewise for a monitor_user that has none: that works if the servers ask for none. Those that admin_users or
-// stats_users name come last: they are the console's, and hardly the server's. It reports false if there is nobody, which a loaded Config
-// with roles in the shard excludes.
+// stats_users name come last: they are the console's, and hardly the server's. It reports false if there is nobody. For a shard with roles,
+// a loaded Config allows that only with like_pgbouncer, and user is then the name to try without a password (poollogins.go).
 func (c *Config) MonitorLogin(shard *Shard) (user string, password Secret, dbname string, ok bool) {
 	if kept, isKept := c.keptLogins[shard.Name]; isKept {
 		return kept.user, kept.password, shard.MonitorDBName, true
@@ -182,7 +182,11 @@ func (c *Config) MonitorLogin(shard *Shard) (user string, password Secret, dbnam
 	if user, password, dbname, ok = c.monitorLogin(shard, false); ok {
 		return user, password, dbname, true
 	}
-	return c.monitorLogin(shard, true)
+	if user, password, dbname, ok = c.monitorLogin(shard, true); ok {
+		return user, password, dbname, true
+	}
+	user, password = c.poolLogin(shard)
+	return user, password, shard.MonitorDBName, password.IsSet()
 }
 
 // monitorLogin looks among the console's users of [users], or among the others.
@@ -214,6 +218,9 @@ func (c *Config) monitorLogin(shard *Shard, ofConsole bool) (user string, passwo
 			return name, u.forServers(), dbname, true
 		}
 		first = cmp.Or(first, name)
+	}
+	if user, password, ok := c.authUserLogin(shard); ok {
+		return user, password, dbname, true
 	}
 	if c.Fencepost.AuthType.proves() || first == "" {
 		return "", Secret{}, "", false

@@ -81,9 +81,14 @@ func (r *reader) validateMonitors(c *Config) {
 			first := databases[slices.IndexFunc(databases, func(db string) bool { return c.Databases[db].Shard == name })]
 			at, rule = []string{"databases", first, "hosts"}, "be the hosts of a [shards.NAME] section with monitor_user and monitor_password, "
 		}
-		if user, _, _, ok := c.MonitorLogin(s); ok {
+		_, _, _, hasConsoleUser := c.monitorLogin(s, true)
+		switch user, _, _, hasLogin := c.MonitorLogin(s); {
+		case hasConsoleUser:
 			r.warn(fmt.Sprintf("should %sfor the monitors: they log in to the servers as %q, a user of the console (admin_users, stats_users)", rule, user), nil, at...)
-		} else {
+		case hasLogin:
+		case c.usesPoolLogins(s) && r.has("shards", name):
+			r.warn(lacksMonitorLoginRule, nil, at...)
+		default:
 			r.asRemoval(always, func() {
 				r.problem("must "+rule+login+`; or list one host alone, with the role "any"`, nil, at...)
 			})

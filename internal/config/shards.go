@@ -152,8 +152,8 @@ func (h Host) HostPort() (host string, port uint16) {
 	return host, uint16(n)
 }
 
-// canonical is Addr such that two ways to write one address are equal.
-func (h Host) canonical() string {
+// Canonical is Addr such that two ways to write one address are equal.
+func (h Host) Canonical() string {
 	host, port := h.HostPort()
 	if ip, err := netip.ParseAddr(host); err == nil {
 		return netip.AddrPortFrom(ip.Unmap(), port).String()

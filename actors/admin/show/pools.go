@@ -49,7 +49,7 @@ func (t *Table) sort() {
 }
 
 // showDatabases is SHOW DATABASES: those in the settings, and those that are used or paused by way of "*". host and port
-// are those of the primary, NULL while there is none.
+// are those of hostsToShow.
 func showDatabases(x *Request) (*Table, error) {
 	rows, err := ask.BriefLanes(x.Context, x.Process)
 	if err != nil {
@@ -82,7 +82,7 @@ func showDatabases(x *Request) (*Table, error) {
 			continue // removed by a reload, its last clients are leaving
 		}
 		var host, port any = null{}, null{}
-		if addr := elected[db.Shard]; addr != "" {
+		if addr := hostsToShow(cfg, db, elected[db.Shard]); addr != "" {
 			host, port = hostsAndPort(addr)
 		}
 		set := cfg.PoolSettings(db, "")
@@ -173,6 +173,17 @@ func listed(cfg *config.Config) int {
 		n--
 	}
 	return n
+}
+
+// hostsToShow returns a database's primary, "" while there is none. PgBouncer's tools expect the servers that the database uses, and a
+// port that is never NULL. So with like_pgbouncer, the listed hosts replace a primary that is missing or is not the target.
+func hostsToShow(cfg *config.Config, db *config.Database, primary string) string {
+	shard := cfg.Shards[db.Shard]
+	usesPrimary := primary != "" && db.Target == config.TargetReadWrite
+	if usesPrimary || !cfg.Fencepost.LikePgBouncer || !shard.HasRoles() || len(shard.Hosts) == 0 {
+		return primary
+	}
+	return strings.Join(shard.Addrs(), ",")
 }
 
 // hostOrder is the column load_balance_hosts: NULL unless hosts take turns.

@@ -64,9 +64,13 @@ func translate(path string, o options) (*config.Translation, error) {
 			return nil, blameFormat(path, fmt.Errorf("%s: the section [pgbouncer] is missing or empty", path))
 		}
 	}
-	im := importer{options: o, socketDir: "/tmp", file: filepath.Base(path), at: filepath.Base(path)}
+	im := importer{options: o, socketDir: "/tmp", dir: filepath.Dir(path), file: filepath.Base(path), at: filepath.Base(path)}
 	im.made.Load = func(path string) (*config.Config, error) { return load(path, empty) }
+	im.made.HasBareShardKeys = true
 	for _, e := range entries {
+		if e.section == "pgbouncer" {
+			im.general = append(im.general, e)
+		}
 		if e.section == "pgbouncer" && e.key == "unix_socket_dir" && e.value != "" {
 			im.socketDir = e.value
 		}
@@ -97,8 +101,11 @@ type importer struct {
 	made      config.Translation
 	out       strings.Builder
 	file, at  string // the file, and the line of it that is being written anew
+	dir       string // of the file
 	socketDir string
 	peerID    string
+	general   []entry // the section [pgbouncer]
+	shards    []*shard
 	refusals  []config.Problem // the mistakes that stop a start
 }
 
@@ -133,7 +140,7 @@ func (im *importer) process(entries []entry) error {
 			continue
 		}
 		im.at = e.at
-		if im.unknown(e) {
+		if im.unknown(e) || isShardKey(e.key) {
 			continue
 		}
 		if e.key == "verbose" {
@@ -163,7 +170,7 @@ func (im *importer) process(entries []entry) error {
 	return nil
 }
 
-// databases writes a section for each entry of [databases]; its hosts have the role any, as PgBouncer asks none what it is.
+// databases writes a section for each entry of [databases], and the shards of those that follow the primary.
 func (im *importer) databases(entries []entry) error {
 	for _, e := range entries {
 		if e.section != "databases" {
@@ -195,21 +202,35 @@ func (im *importer) databases(entries []entry) error {
 			case p.key == "password" && (strings.HasPrefix(p.value, "file:") || strings.HasPrefix(p.value, "env:")):
 				im.note(p, "names a file or a variable here; a password that begins like this belongs in auth_file")
 				rest = append(rest, p)
+			case isShardKey(p.key):
+				rest = append(rest, im.noteComment(p))
 			case inherits(p):
 			default:
 				rest = append(rest, respelled(im.noteComment(p)))
 			}
 		}
-		im.hosts(e, strings.Split(host, ","), strings.Split(port, ","))
+		hosts, ports := strings.Split(host, ","), strings.Split(port, ",")
+		addrs := im.addresses(e, hosts, ports)
+		if followsPrimary(rest, len(addrs)) {
+			im.checkPorts(e, hosts, ports)
+			rest = im.follow(e, addrs, rest)
+		} else {
+			im.uncheckedHosts(quoteAll(addrs))
+		}
 		for _, p := range rest {
+			if isShardKey(p.key) {
+				im.note(p, needsShardRule)
+				continue
+			}
 			im.setting(p, reflect.TypeFor[config.Database]())
 		}
 	}
+	im.writeShards()
 	return nil
 }
 
-func (im *importer) hosts(e entry, hosts, ports []string) {
-	var addrs []string
+// addresses returns the distinct hosts of a line as host:port.
+func (im *importer) addresses(e entry, hosts, ports []string) (addrs []string) {
 	for i, h := range hosts {
 		if h = strings.TrimSpace(h); h == "" {
 			im.note(e, "has an empty name in its list of hosts, which is left out")
@@ -218,10 +239,15 @@ func (im *importer) hosts(e entry, hosts, ports []string) {
 		if strings.Contains(h, ":") {
 			h = "[" + h + "]"
 		}
-		if addr := quote(h + ":" + strings.TrimSpace(ports[min(i, len(ports)-1)])); !slices.Contains(addrs, addr) {
+		if addr := h + ":" + strings.TrimSpace(ports[min(i, len(ports)-1)]); !slices.Contains(addrs, addr) {
 			addrs = append(addrs, addr)
 		}
 	}
+	return addrs
+}
+
+// uncheckedHosts writes hosts with the role any, since PgBouncer does not check a server's role. addrs are in quotes.
+func (im *importer) uncheckedHosts(addrs []string) {
 	if len(addrs) > 1 {
 		im.line("# These hosts take turns. If they are a primary and its standbys, let Fencepost follow the primary (docs/failover.md):")
 		im.line("# hosts = [%s]", strings.Join(addrs, ", "))

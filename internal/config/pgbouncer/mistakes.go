@@ -14,8 +14,8 @@ var sections = []string{"pgbouncer", "databases", "users", "peers"}
 
 // keys are those that PgBouncer or Fencepost knows, by section.
 var keys = map[string][]string{
-	"pgbouncer": keysOf[config.Fencepost](config.PgBouncerOnly()...),
-	"databases": keysOf[config.Database]("host", "port", "reserve_pool"),
+	"pgbouncer": slices.Concat(keysOf[config.Fencepost](config.PgBouncerOnly()...), shardKeys),
+	"databases": slices.Concat(keysOf[config.Database]("host", "port", "reserve_pool", sessionAttrsKey), shardKeys),
 	"users":     keysOf[config.User]("reserve_pool"),
 	"peers":     {"host", "port", "pool_size"},
 }
@@ -57,6 +57,9 @@ func (im *importer) unknown(e entry) bool {
 	hint := config.DidYouMean(e.key, others)
 	if e.section != "pgbouncer" && slices.Contains(keys["pgbouncer"], e.key) {
 		hint = " here, it belongs to [pgbouncer]"
+	}
+	if e.key == sessionAttrsKey {
+		hint = " here, it belongs to a line of [databases]"
 	}
 	if strings.IndexAny(e.key, ";#") == 0 {
 		hint = "; " + commentRule

@@ -70,7 +70,7 @@ func write(e entry, field any) (value string, ok bool) {
 		if n, err := strconv.ParseUint(e.value, 0, 32); err == nil {
 			return fmt.Sprintf(`"%04o"`, n), true
 		}
-	case *config.PoolMode, *config.AuthType, *config.SSLMode, *config.HostOrder:
+	case *config.PoolMode, *config.AuthType, *config.SSLMode, *config.HostOrder, *config.Promotion:
 		return quote(strings.ToLower(e.value)), true
 	}
 	return quote(e.value), true
