@@ -90,7 +90,7 @@ func (o *Options) check() error {
 	}
 	for _, a := range o.Arms {
 		bad.Unless(slices.Contains(arm.Names, a), "no arm is called %q: there are %s", a, strings.Join(arm.Names, ", "))
-		bad.Unless(!o.TLS || arm.IsFencepost(a), "arm %s is not set up for TLS", a)
+		bad.Unless(!o.TLS || arm.IsFencepost(a) && a != arm.INI, "arm %s is not set up for TLS", a)
 	}
 	bad.Unless(o.PostgreSQL == "" || slices.Contains(pgcluster.Known(), o.PostgreSQL), "PostgreSQL %q: one of %v", o.PostgreSQL, pgcluster.Known())
 	bad.Unless(o.Mode == Transaction || o.Mode == Session, "mode %q: %s or %s", o.Mode, Transaction, Session)

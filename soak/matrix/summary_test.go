@@ -32,6 +32,11 @@ func TestProblems(t *testing.T) {
 	result := func(change func(*verdict.Result)) func(*Report) {
 		return mine(func(c *Cell) { change(c.Result) })
 	}
+	withINI := func(errors int) func(*Report) {
+		return func(r *Report) {
+			r.put(&Cell{Arm: arm.INI, Event: world.KindCrash, Repeat: 1, Result: &verdict.Result{Errors: map[string]int{"57P03": errors}}})
+		}
+	}
 	for _, c := range []struct {
 		name   string
 		change func(*Report)
@@ -55,6 +60,8 @@ func TestProblems(t *testing.T) {
 		{"not played", func(r *Report) { r.Cells = r.Cells[1:] }, "not played"},
 		{"failed to play", mine(func(c *Cell) { c.Result, c.Error = nil, "no disk" }), "no result: no disk"},
 		{"control not caught", func(r *Report) { r.Cells[1].Result.WrongBinds = 0 }, "the control shows no wrong binds"},
+		{"a few more errors with an ini", withINI(30), ""},
+		{"many more errors with an ini", withINI(31), "fencepost-ini, crash: 31 errors in a run"},
 		{"control wedged", func(r *Report) { r.Cells[1].Result.Wedged = 9 }, ""},
 	} {
 		r, o := played(), small()

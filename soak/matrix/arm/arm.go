@@ -26,15 +26,16 @@ const (
 	Balanced  = "pgbouncer-haproxy" // a PgBouncer for each host, behind HAProxy with a role check
 	Direct    = "direct"            // the driver's own list of hosts, target_session_attrs=read-write
 
+	INI           = "fencepost-ini"     // Fencepost on a pgbouncer.ini with target_session_attrs=read-write
 	Resolve       = "fencepost-resolve" // Fencepost with resolve_commits
 	StatusControl = "control-status"    // the same, but it believes the status of a transaction ID alone
 )
 
 // Names are all arms, in the order in which they run.
-var Names = []string{Fencepost, Resolve, Control, StatusControl, Balanced, Fixed, Direct}
+var Names = []string{Fencepost, INI, Resolve, Control, StatusControl, Balanced, Fixed, Direct}
 
 // IsProduct reports whether an arm is Fencepost as it is released, which must keep its promises.
-func IsProduct(name string) bool { return name == Fencepost || name == Resolve }
+func IsProduct(name string) bool { return name == Fencepost || name == INI || name == Resolve }
 
 // IsFencepost reports whether an arm is Fencepost or one of its controls.
 func IsFencepost(name string) bool {
@@ -85,7 +86,7 @@ func Start(ctx context.Context, name string, s Setup) (*Running, error) {
 	r := &Running{Name: name}
 	start := map[string]func(context.Context, *Setup) error{
 		Fencepost: r.startFencepost, Control: r.startControl, Fixed: r.startFixed, Balanced: r.startBalanced, Direct: r.startDirect,
-		Resolve: r.startResolve, StatusControl: r.startStatusControl,
+		INI: r.startINI, Resolve: r.startResolve, StatusControl: r.startStatusControl,
 	}[name]
 	if start == nil {
 		return nil, fmt.Errorf("no arm is called %q: there are %s", name, strings.Join(Names, ", "))
@@ -128,7 +129,13 @@ func (r *Running) Forget(ctx context.Context) error {
 	if r.fencepost == nil {
 		return nil
 	}
-	_, err := r.fencepost.Console(ctx, "FORGET main")
+	console := r.fencepost.OpenConsole()
+	defer console.Close()
+	shard, err := onlyShard(ctx, console)
+	if err != nil {
+		return err
+	}
+	_, err = console.Run(ctx, "FORGET "+shard["name"])
 	return err
 }
 

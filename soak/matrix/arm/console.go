@@ -2,6 +2,7 @@ package arm
 
 import (
 	"context"
+	"fmt"
 	"strconv"
 	"strings"
 	"time"
@@ -26,7 +27,7 @@ func (r *Running) watch(c *product.Console) {
 	r.ends = append(r.ends, c.Close, poll.Start(0, askEvery, func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 		defer cancel()
-		row, _ := c.Shard(ctx)
+		row, _ := onlyShard(ctx, c)
 		floor, err := strconv.ParseUint(row["floor"], 10, 32)
 		s := Said{At: time.Now(), Floor: uint32(floor), Elected: strings.TrimPrefix(row["elected"], "NULL")}
 		if err == nil && (last.At.IsZero() || s.Floor != last.Floor || s.Elected != last.Elected) {
@@ -34,4 +35,16 @@ func (r *Running) watch(c *product.Console) {
 			last = s
 		}
 	}))
+}
+
+// onlyShard returns the row of SHOW SHARDS. The shard of a pgbouncer.ini is named after its hosts.
+func onlyShard(ctx context.Context, c *product.Console) (product.Row, error) {
+	rows, err := c.Run(ctx, "SHOW SHARDS")
+	if err != nil {
+		return nil, err
+	}
+	if len(rows) != 1 {
+		return nil, fmt.Errorf("SHOW SHARDS has %d rows", len(rows))
+	}
+	return rows[0], nil
 }

@@ -50,9 +50,14 @@ func (r *Running) launchFencepost(ctx context.Context, s *Setup, binary string, 
 	if err != nil {
 		return err
 	}
-	r.runs(f.Process(), syscall.SIGINT)
+	r.runsFencepost(f, s, syscall.SIGINT)
+	return r.connectTo(s, query, f.Addr)
+}
+
+// runsFencepost notes the arm's process, and begins to watch its console.
+func (r *Running) runsFencepost(f *product.Fencepost, s *Setup, quit syscall.Signal) {
+	r.runs(f.Process(), quit)
 	r.Version = program.Version(s.Programs.Fencepost, "version")
 	r.fencepost = f
 	r.watch(f.OpenConsole())
-	return r.connectTo(s, query, f.Addr)
 }
