@@ -35,7 +35,7 @@ remember_passwords() {
 start_pgbouncer() {
 	local verifier
 	verifier=$(psql -XAt -h @pg1 -p 5432 -U app -c "SELECT rolpassword FROM pg_authid WHERE rolname = 'app'")
-	install -d -o postgres /etc/pgbouncer /run/postgresql /var/log/postgresql
+	install -d -o postgres /etc/pgbouncer /run/postgresql /var/{lib,log}/postgresql
 	blocks "$page" ini >/etc/pgbouncer/pgbouncer.ini
 	printf '"%s" "%s"\n' app "$verifier" ops "$OPS_PASSWORD" >/etc/pgbouncer/userlist.txt
 	chown postgres: /etc/pgbouncer/*
