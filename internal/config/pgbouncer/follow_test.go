@@ -97,6 +97,7 @@ func TestKeysWithoutEffect(t *testing.T) {
 	for more, want := range map[string]string{
 		"target_session_attrs = read-write":                        "it belongs to a line of [databases]",
 		"[databases]\nb = host=a,b target_session_attr=read-write": "did you mean target_session_attrs?",
+		"system_identifier = 1":                                    "convert the file with fencepost import",
 	} {
 		if err := mustLoad(t, "host=a", more).Mistakes(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %s", more, err, want)

@@ -55,6 +55,9 @@ func (im *importer) unknown(e entry) bool {
 	}
 	others := slices.DeleteFunc(slices.Clone(keys[e.section]), func(key string) bool { return key == "hosts" }) // it is made of host and port
 	hint := config.DidYouMean(e.key, others)
+	if e.key != "hosts" && slices.Contains(keysOf[config.Shard](), e.key) {
+		hint = " in a pgbouncer.ini; to set it for a shard, convert the file with fencepost import"
+	}
 	if e.section != "pgbouncer" && slices.Contains(keys["pgbouncer"], e.key) {
 		hint = " here, it belongs to [pgbouncer]"
 	}
