@@ -6,7 +6,7 @@ import (
 )
 
 // PgBouncer has no monitors, so its files often lack the plaintext password that they need. With like_pgbouncer, the monitors can
-// use what the pools log in with (decision 0125).
+// use what the pools log in with (decision 0126).
 
 // usesPoolLogins reports whether this file's logins apply to a shard.
 func (c *Config) usesPoolLogins(shard *Shard) bool {

@@ -7,7 +7,7 @@ import (
 	"fencepost/internal/config"
 )
 
-// This file decides whether a line of [databases] follows the primary, and which servers its clients then get (decision 0125).
+// This file decides whether a line of [databases] follows the primary, and which servers its clients then get (decision 0126).
 
 // sessionAttrsKey is libpq's key for choosing among several hosts. PgBouncer does not have it.
 const sessionAttrsKey = "target_session_attrs"
