@@ -67,8 +67,8 @@ func (f *fleet) share(now time.Time) {
 }
 
 // sharers are the runs on the roll that may have connections. Two live runs of one name both count, as in a restart on the same port.
-// A run that may have sessions keeps its share, even after it was written off. Where the mark does not tell, a missing run counts only
-// until another has its name or its place. Otherwise each crash of such a pod would take a share away for an hour.
+// A missing run whose mark is on a server is running, and keeps its share. Any other run that may have sessions counts only until another
+// has its name or its place. Otherwise a whole fleet would go without one share for each pod that it has lost lately.
 func (f *fleet) sharers(now time.Time) quota.Fleet {
 	all := quota.Fleet{Limit: f.cfg.ServerLimit, IsJoining: !f.ready && !f.joined}
 	var entries []roll.Entry
@@ -89,7 +89,7 @@ func (f *fleet) sharers(now time.Time) quota.Fleet {
 		switch {
 		case f.isInContact(e.Boot):
 			all.Others = append(all.Others, quota.Member{Boot: e.Boot, CanAnswer: f.roster.byBoot[e.Boot].SharesLimit})
-		case f.mayHaveSessions(now, e):
+		case f.showsMark(now, e.Boot):
 			all.Others = append(all.Others, quota.Member{Boot: e.Boot})
 		case !isCounted[e.Name]:
 			isCounted[e.Name] = true
@@ -105,8 +105,8 @@ func (f *fleet) sharers(now time.Time) quota.Fleet {
 // meanwhile, so a session that was running a statement outlasts the loss of its member's machine by that long.
 const retransmissionTime = 16 * time.Minute
 
-// mayHaveSessions reports whether a run that is out of contact is still running, or may have lost its machine lately. In both cases its
-// mark was seen after it fell silent. A process that crashes closes all its connections, so its mark is gone before anybody looks.
+// mayHaveSessions reports whether a run that was written off may have lost its machine lately. That is so if its mark was seen
+// after it fell silent. A process that crashes closes all its connections, so its mark is gone before anybody looks.
 func (f *fleet) mayHaveSessions(now time.Time, e roll.Entry) bool {
 	return e.Marking == roll.Marked && now.Sub(f.search.SeenAt(e.Boot)) < retransmissionTime
 }

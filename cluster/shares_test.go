@@ -237,6 +237,26 @@ func TestShareOfAMemberThatIsWrittenOff(t *testing.T) {
 			s.reaches(fleetLimit, withItsShare, 0, 0)
 		})
 	})
+	for _, keepsName := range []bool{true, false} {
+		t.Run(fmt.Sprint("a successor takes the lost machine's share, same name: ", keepsName), func(t *testing.T) {
+			inSharingFleet(t, func(s *sharing) {
+				s.showMarks(s.all)
+				s.net.crash(s.all[2].cfg.Bind)
+				time.Sleep(22 * time.Second)
+				s.showMarks(s.all[:2])
+				s.all[0].misses(0)
+
+				cfg := s.all[2].cfg
+				if !keepsName {
+					cfg.Member, cfg.PeerID = "successor", 9
+				}
+				cfg.Boot, cfg.Orders, cfg.Pools = evidence.Boot{9}, nil, &eagerPools{}
+				cfg.Bind, cfg.Transport, cfg.Join = memAddr(3), s.net.transport(memAddr(3)), s.all[1].cfg.Join
+				s.all = append(s.all, start(s.t, s.all[0].system, cfg))
+				s.reaches(fleetLimit, 50, 0, 0, 0)
+			})
+		})
+	}
 }
 
 // showMarks has the first two members see the marks of these.

@@ -35,6 +35,9 @@ func careForServers(spec *lane.PoolSpec, f *config.Fencepost, db *config.Databas
 	if f.ServerCheckQuery != "" || f.ServerCheckIdle {
 		spec.Check, spec.CheckAfter = &backend.Fence{Check: true, Query: strings.TrimPrefix(f.ServerCheckQuery, "<empty>")}, f.ServerCheckDelay
 	}
+	if spec.HasFleetLimit { // The server may have ended an idle session unnoticed.
+		spec.CheckAfter = min(spec.CheckAfter, backend.KeepaliveOutage)
+	}
 	if !sessions && f.ServerResetQueryAlways && f.ServerResetQuery != "" {
 		spec.ResetQuery, spec.ResetAlways = f.ServerResetQuery, true
 	}

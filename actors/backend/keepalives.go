@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"sync/atomic"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -12,9 +13,12 @@ import (
 )
 
 // keepaliveParams make a server end an idle session at most 23 s after this machine has vanished, which is before the fleet writes the
-// member off. The session outlasts a network outage of 15 s. tcp_user_timeout is left out, because Linux also applies it to a client that
+// member off. tcp_user_timeout is left out, because Linux also applies it to a client that
 // reads a large result slowly (docs/dev/decisions/0119-marks.md).
 var keepaliveParams = map[string]string{"tcp_keepalives_idle": "5", "tcp_keepalives_interval": "2", "tcp_keepalives_count": "9"}
+
+// KeepaliveOutage is the longest network outage that an idle session with these keepalives is sure to outlast.
+const KeepaliveOutage = 15 * time.Second
 
 // Keepalives gives a pool's connections short TCP keepalives on the server's side. The zero value is ready. Safe for any goroutine.
 //
