@@ -6,7 +6,7 @@ import (
 	"fencepost/internal/sqltext"
 )
 
-// Text has all names and values, each followed by a zero byte. It does not allocate.
+// Text is the same for equal Settings, and differs for others. It does not allocate.
 func (s Settings) Text() string {
 	if s == (Settings{}) {
 		return ""
@@ -17,12 +17,11 @@ func (s Settings) Text() string {
 // WritePlannerSettings writes the names and values of the settings that affect plans. It writes no zero byte.
 func (s Settings) WritePlannerSettings(b *strings.Builder) {
 	for rest := s.Text(); rest != ""; {
-		var name, value string
-		name, rest, _ = strings.Cut(rest, "\x00")
-		value, rest, _ = strings.Cut(rest, "\x00")
-		if sqltext.AffectsPlans([]byte(name)) {
-			b.WriteString(name)
-			Quote(b, value)
+		var x Setting
+		x, rest = cutSetting(rest)
+		if sqltext.AffectsPlans([]byte(x.Name)) {
+			b.WriteString(x.Name)
+			Quote(b, x.Value)
 		}
 	}
 }
