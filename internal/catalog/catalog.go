@@ -106,8 +106,8 @@ func (c *Catalog) Identity() Identity {
 }
 
 // Reach says what a client's text can do through code that it does not show: what runs behind the names in it, and the bodies of DO.
-// Of the text's own doings it has Draws, ReadsSequences, Defines and Sticks; the others are package state's. A zero byte ends the text.
-// A text that is cut off is not covered: use All and Opaque.
+// Of the text's own doings it has Draws, ReadsSequences, Defines, AltersTable and Sticks; the others are package state's. A zero byte ends
+// the text. A text that is cut off is not covered: use All and Opaque.
 //
 // It allocates only for Settings that are merged or guessed, and for a DO.
 func (c *Catalog) Reach(sql []byte) Reach {

@@ -94,6 +94,7 @@ func (g *choiceBuilder) relation(r row) {
 		rowType := g.described(aType, oid)
 		g.name(name, rowType, asType)
 		g.edge(n, rowType)
+		g.linkShadowingType(rowType, name)
 	}
 	switch {
 	case r.letter(4) == 'S':
@@ -107,6 +108,14 @@ func (g *choiceBuilder) typ(r row) {
 	n := g.described(aType, r.oid(1))
 	g.uses(n, aType, r.oid(4), r.oid(5))
 	g.name(r.text(2), n, asType, asFunction, asScalarField)
+	g.linkShadowingType(n, r.text(2))
+}
+
+// linkShadowingType does for reads what builder.linkShadowingType does for the effects of statements.
+func (g *choiceBuilder) linkShadowingType(node int32, name string) {
+	if slices.Contains(shadowableTypes, name) {
+		g.edge(anyRead, node)
+	}
 }
 
 func (g *choiceBuilder) operator(r row) {

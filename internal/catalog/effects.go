@@ -6,7 +6,7 @@ import (
 )
 
 // Effects are what code may do to the session that runs it.
-type Effects uint32
+type Effects uint64
 
 // The effects.
 const (
@@ -67,6 +67,9 @@ const (
 	AltersLogins
 	// external says that something runs which is not known to stay local (local.go). The console does not show this.
 	external
+	// AltersTable says that the client's text changes a table's columns or constraints, and adds no code (plainddl.go). The catalog stays
+	// current, but prepared statements may have another meaning afterwards. The console does not show this.
+	AltersTable
 
 	// convertsValues says that code converts values to or from text, or between types of time.
 	convertsValues
@@ -113,7 +116,7 @@ func (e Effects) String() string {
 }
 
 // MayWrite reports whether the code may change data other than sequences.
-func (e Effects) MayWrite() bool { return e&(callsVolatile|Opaque|Defines|MayDefine) != 0 }
+func (e Effects) MayWrite() bool { return e&(callsVolatile|Opaque|Defines|MayDefine|AltersTable) != 0 }
 
 // CallsAdvisoryLock reports whether the code has a call that takes an advisory lock. TakesLocks may be only a guess.
 func (e Effects) CallsAdvisoryLock() bool { return e&callsLock != 0 }

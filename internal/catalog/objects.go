@@ -179,6 +179,7 @@ func (b *builder) relation(r row) {
 	case table.rowType == 0:
 	case hasUserTypes:
 		b.runs(b.of(object{aType, table.rowType}, read), b.table(oid, columnTypes))
+		b.linkShadowingType(object{aType, table.rowType}, r.text(2))
 	default:
 		b.plainRowTypes[table.rowType] = true
 	}
@@ -200,6 +201,15 @@ func (b *builder) typ(r row) {
 	b.names.get(name.hash).callable = true
 	b.uses(b.of(o, read), aType, read, element, base)
 	b.uses(b.of(o, defaults), aType, defaults, element, base)
+	b.linkShadowingType(o, name.text)
+}
+
+// linkShadowingType lets every statement reach the checks and the default of a type that has the name of one of shadowableTypes. Any table
+// can get a column of that type while the catalog stays current.
+func (b *builder) linkShadowingType(o object, name string) {
+	if slices.Contains(shadowableTypes, name) {
+		b.connect(b.anywhere, read.set(), b.of(o, read), read.set()|defaults.set())
+	}
 }
 
 func (b *builder) column(r row) {

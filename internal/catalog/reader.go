@@ -28,8 +28,8 @@ type use struct {
 
 func (c *code) note(does Effects, why string) {
 	const most = 4
-	if does&Defines != 0 {
-		does = does&^Defines | MayDefine
+	if does&(Defines|AltersTable) != 0 {
+		does = does&^(Defines|AltersTable) | MayDefine
 	}
 	if does&costly != 0 && len(c.why) < most && !slices.Contains(c.why, why) {
 		c.why = append(c.why, why)
@@ -115,8 +115,7 @@ func (r *reader) run() {
 		case t.IsName():
 			r.name(t, next)
 		case t.Sign == ';':
-			r.defined = r.defined || r.Does&Defines != 0
-			r.statement = statement{}
+			r.endStatement()
 		case t.Sign == '(':
 			r.depth++
 			r.start()
@@ -140,6 +139,16 @@ func (r *reader) run() {
 		r.does(Opaque, "SQL whose parsing depends on settings")
 		r.loosely()
 	}
+	r.endStatement()
+}
+
+// endStatement is called after each statement. An ALTER TABLE that adds no code itself can run code that does, such as an event trigger.
+func (r *reader) endStatement() {
+	if r.Does&AltersTable != 0 && r.Does&(MayDefine|Opaque) != 0 {
+		r.Does |= Defines
+	}
+	r.defined = r.defined || r.Does&Defines != 0
+	r.statement = statement{}
 }
 
 func (r *reader) level() uint64 { return 1 << (r.depth & 63) }

@@ -73,9 +73,7 @@ func (r *reader) utility(text string, t, next sqltext.Token) {
 		if r.kind = defining; r.l.Is(next, "function", "procedure", "routine", "policy", "role", "user", "database", "system") {
 			r.kind = inert
 		}
-		if !isPlainAlter(r.behind(t)) {
-			r.does(Defines, "DDL")
-		}
+		r.does(effectsOfAlter(r.behind(t)), "DDL")
 		if r.l.Is(next, "extension") {
 			r.runsUnreadCode("an extension's script")
 		}

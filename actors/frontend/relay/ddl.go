@@ -18,6 +18,8 @@ type pendingDDL struct {
 	certainty ddlCertainty
 	// hasDropped is set after a DROP, GRANT or REVOKE. These add no code, so the catalog stays good, but prepared statements may not.
 	hasDropped bool
+	// hasAlteredTable is set after an ALTER TABLE that adds no code. It leaves the catalog good too, but may change the types of columns.
+	hasAlteredTable bool
 	// concernsFleet is set if certainDDL is known to be more than a temporary table. A command tag alone may not tell.
 	concernsFleet bool
 	// WasPublished is set once the lease has told the watch of some DDL.
@@ -53,7 +55,9 @@ func (d *pendingDDL) countIn(counter *atomic.Int32) {
 }
 
 // MayChangeCatalog implements backend.Client.
-func (l *Lease) MayChangeCatalog() bool { return l.DDL.certainty != noDDL || l.DDL.hasDropped }
+func (l *Lease) MayChangeCatalog() bool {
+	return l.DDL.certainty != noDDL || l.DDL.hasDropped || l.DDL.hasAlteredTable
+}
 
 // noteDDL notes what a statement that is being sent may do to the catalog.
 func (l *Lease) noteDDL(effects catalog.Effects) {
@@ -63,7 +67,11 @@ func (l *Lease) noteDDL(effects catalog.Effects) {
 	case effects&catalog.MayDefine != 0:
 		l.DDL.certainty = max(l.DDL.certainty, possibleDDL)
 	}
-	if watch := l.Route.Catalog; watch != nil && l.DDL.certainty != noDDL {
+	if effects&catalog.AltersTable != 0 {
+		l.DDL.hasAlteredTable = true
+	}
+	hasDDL := l.DDL.certainty != noDDL || l.DDL.hasAlteredTable
+	if watch := l.Route.Catalog; watch != nil && hasDDL {
 		l.DDL.countIn(&watch.Defining)
 	}
 }
@@ -98,8 +106,13 @@ func (l *Lease) noteDDLAnswers(seen *backend.Seen) {
 func (l *Lease) publishDDL() {
 	watch := l.Route.Catalog
 	l.DDL.WasPublished = true
-	if l.DDL.hasDropped && watch != nil {
+	if (l.DDL.hasDropped || l.DDL.hasAlteredTable) && watch != nil {
 		watch.Dropped.Add(1)
+	}
+	if l.DDL.hasAlteredTable && l.DDL.outdatingsSeen != watch.Outdatings() {
+		// Another client's DDL may have created an event trigger since the ALTER TABLE was judged.
+		l.DDL.certainty = certainDDL
+		l.DDL.concernsFleet = true
 	}
 	hasOutdated := l.DDL.certainty == possibleDDL && watch.Suspect(l.Loop.Now())
 	if l.DDL.certainty == certainDDL {
@@ -113,6 +126,7 @@ func (l *Lease) publishDDL() {
 	if l.Server.Idle() { // otherwise the DDL may belong to a later transaction of the same pipeline
 		l.DDL.certainty = noDDL
 		l.DDL.hasDropped = false
+		l.DDL.hasAlteredTable = false
 		l.DDL.concernsFleet = false
 		l.DDL.countIn(nil)
 	}
@@ -126,7 +140,7 @@ func (l *Lease) ddlForFleet(hasOutdated bool) (ddl catalogwatch.DDL) {
 	case hasOutdated:
 		ddl = catalogwatch.MayHaveDefined
 	}
-	if l.DDL.hasDropped && l.Route.PrepareUnnamed {
+	if l.DDL.hasAlteredTable || l.DDL.hasDropped && l.Route.PrepareUnnamed {
 		ddl |= catalogwatch.Dropped
 	}
 	return ddl

@@ -172,7 +172,7 @@ func (l *Lease) noteForPreparedStatements(all *sqltext.Report, reach *catalog.Re
 	if all.May(sqltext.Reinterprets | sqltext.Resets | sqltext.ResetsAll) {
 		statements.NoteChangeOfMeaning()
 	}
-	const changesMeaning = catalog.Sets | catalog.SetsLocal | catalog.Keeps | catalog.Defines | catalog.MayDefine
+	const changesMeaning = catalog.Sets | catalog.SetsLocal | catalog.Keeps | catalog.Defines | catalog.MayDefine | catalog.AltersTable
 	if all.May(sqltext.Hidden) || reach.Does&changesMeaning != 0 {
 		statements.NoteFunctionCall()
 	}

@@ -72,6 +72,10 @@ func (r *Pass) widenReach(known Knowledge, facts sqltext.Facts) {
 	if !known.IsTrusted {
 		r.Reach.Does |= catalog.Unjudged
 	}
+	mayLackEventTrigger := known.IsOutdated || known.Catalog == catalog.TextOnly
+	if mayLackEventTrigger && r.Reach.Does&catalog.AltersTable != 0 { // An event trigger can add code where the statement adds none.
+		r.Reach.Does |= catalog.Defines
+	}
 	if r.assumesNextval(known) && mayInsert(r.Reach, facts) {
 		r.Reach.Add(catalog.Reach{Does: catalog.Draws, Sequence: UnknownSequence})
 	}

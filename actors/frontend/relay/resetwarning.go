@@ -21,7 +21,7 @@ type resetWarning struct {
 
 // warnOfResets is called for a statement whose code resets settings. DDL is spared, because it reaches code that it only names.
 func (r *Pass) warnOfResets() {
-	if r.Reach.Does&catalog.Defines != 0 {
+	if r.Reach.Does&(catalog.Defines|catalog.AltersTable) != 0 {
 		return
 	}
 	for _, name := range r.Reach.Resets.Lost(r.Session.StartupSettings) {

@@ -151,7 +151,7 @@ INSERT INTO ruled VALUES (1) --> replaceable,sets m.del
 INSERT INTO off VALUES (1) -->
 INSERT INTO local DEFAULT VALUES --> reads_sequences
 REFRESH MATERIALIZED VIEW CONCURRENTLY m --> keeps
-ALTER TABLE t VALIDATE CONSTRAINT x --> sets,defines m.chk m.def
+ALTER TABLE t VALIDATE CONSTRAINT x --> sets m.chk m.def
 SELECT dynamic('t') --> replaceable,sets m.del
 DO $$BEGIN EXECUTE format('DELETE FROM %I', 't'); END$$ --> replaceable,sets m.del
 SELECT glued('t') --> replaceable
@@ -251,7 +251,7 @@ ALTER TABLE IF EXISTS ONLY public.t ADD CONSTRAINT k PRIMARY KEY (a, b) -->
 ALTER TABLE t ALTER COLUMN a SET NOT NULL -->
 ALTER TABLE t SET (fillfactor = 50, autovacuum_enabled = off) -->
 ALTER TABLE t ADD UNIQUE (a), ADD CHECK (b) --> defines
-ALTER TABLE t ALTER a SET DEFAULT 1 --> defines
+ALTER TABLE t ALTER a SET DEFAULT 1 -->
 ALTER TABLE t SET UNLOGGED --> defines
 ALTER INDEX t RENAME TO u --> defines
 ALTER SEQUENCE s RESTART WITH 1 -->
