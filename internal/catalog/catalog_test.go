@@ -137,7 +137,8 @@ func TestNestedTexts(t *testing.T) {
 	c := small(t, true)
 	for _, piece := range []string{"set_config(", "pg_create_physical_replication_slot(", "FOR EXECUTE ", "EXECUTE format(", "EXECUTE q; ", ", a(", "a.",
 		"EXECUTE (", "CREATE TEMP FUNCTION ", "BEGIN CREATE TEMP FUNCTION ", "BEGIN SET a.", ") .lastval ", "'set_config(' EXECUTE x; ", "pg_temp.", "LOOP DO $a$ ",
-		"EXECUTE x 'set_config(' || ", "FOR EXECUTE '$1' INTO ", "FOR EXECUTE '$1' USING ", "DECLARE a text := (", "EXECUTE a || b; "} {
+		"EXECUTE x 'set_config(' || ", "FOR EXECUTE '$1' INTO ", "FOR EXECUTE '$1' USING ", "DECLARE a text := (", "EXECUTE a || b; ",
+		"LOOP ALTER TABLE t SET ( ", "LOOP ALTER TABLE t ADD c int, "} {
 		text := strings.Repeat(piece, 200_000/len(piece))
 		c.Reach([]byte(text))
 		c.Reach([]byte("DO $$BEGIN " + text + "$$"))

@@ -137,7 +137,8 @@ func TestOnPostgreSQL(t *testing.T) {
 			t.Run("choice", func(t *testing.T) { checkChoice(t, cluster) })
 			t.Run("classes", func(t *testing.T) { checkClasses(newDatabase(t, node, "classes")) })
 			for name, check := range map[string]func(*server){"fingerprint": checkFingerprint, "borrowed": checkBorrowed, "bodies": checkBodies,
-				"oids": checkOIDs, "access": checkAccess, "contrib": checkContrib, "lists": checkLists, "texts": checkBuiltTexts} {
+				"oids": checkOIDs, "access": checkAccess, "contrib": checkContrib, "lists": checkLists, "texts": checkBuiltTexts,
+				"plain_ddl": checkPlainDDL, "doubtful_ddl": checkDoubtfulDDL} {
 				t.Run(name, func(t *testing.T) { check(newDatabase(t, node, name)) })
 			}
 		})

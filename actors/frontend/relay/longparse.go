@@ -132,6 +132,9 @@ func (l *Lease) reachOfLongStatement(known Knowledge, found catalog.Reach, name 
 	}
 	reach := known.reachOfTooLongText()
 	reach.Add(found)
+	if found.Does&catalog.AltersTable != 0 { // The earlier catalog may lack an event trigger.
+		reach.Does |= catalog.Defines
+	}
 	if found.Sequence != 0 || found.Does&catalog.ReadsSequences != 0 {
 		reach.Sequence = found.Sequence
 	}
