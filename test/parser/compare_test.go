@@ -2,6 +2,7 @@ package parser
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -24,8 +25,11 @@ var (
 	commits      = regexp.MustCompile(`"TRANS_STMT_(COMMIT|PREPARE)"`)
 	hasInnerList = regexp.MustCompile(`"RuleStmt"|"sql_body"`)
 	indexCode    = regexp.MustCompile(`"expr"|"whereClause"|"opclassopts"`) // The options of an operator class look like a call.
-	addsCode     = regexp.MustCompile(`"RenameStmt"|"raw_expr"|"AT_(AddColumn|ColumnDefault|AlterColumnType|Enable|Attach|AddInherit|AddIdentity)|` +
-		`"CONSTR_(CHECK|FOREIGN|EXCLUSION)"|"defname":"cache"`)
+	addsCode     = regexp.MustCompile(`"(FuncCall|A_Expr|ColumnRef|SubLink)"|` +
+		`"AT_(AlterColumnType|Enable|Attach|AddInherit|AddIdentity)|"CONSTR_(CHECK|FOREIGN|EXCLUSION|IDENTITY|GENERATED)"|"defname":"cache"`)
+	// typeName finds the first part of each type's name. The grammar qualifies the types that are keywords.
+	typeName    = regexp.MustCompile(`"typeName":\{"names":\[\{"String":\{"sval":"([^"]*)"`)
+	builtinType = regexp.MustCompile(`^(pg_catalog|text|date|timestamptz|jsonb?|uuid|bytea|inet)$`)
 )
 
 // verdict is what both readers say about a text where no code of the database is suspect.
@@ -84,10 +88,16 @@ func (c *comparison) compareStatements(sql string) (tree string) {
 		c.Errorf("%q: outdates the catalog: %t", sql, defines)
 	}
 	isAlter := strings.Contains(tree, `{"stmt":{"Alter`) || strings.Contains(tree, `{"stmt":{"Rename`)
-	if isAlter && !defines && addsCode.MatchString(tree) {
+	addsName := strings.Count(tree, `"renameType"`) > strings.Count(tree, `"renameType":"OBJECT_COLUMN"`)
+	if isAlter && !defines && (addsName || addsCode.MatchString(tree) || namesOtherType(tree)) {
 		c.Errorf("%q: does not outdate the catalog", sql)
 	}
 	return tree
+}
+
+// namesOtherType reports whether a tree has a type that may be a domain of which the catalog says nothing.
+func namesOtherType(tree string) bool {
+	return slices.ContainsFunc(typeName.FindAllStringSubmatch(tree, -1), func(found []string) bool { return !builtinType.MatchString(found[1]) })
 }
 
 // compareProbe checks a text that has the probe once.

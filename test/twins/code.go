@@ -61,6 +61,7 @@ var policies = subject{
 	},
 	changes: [][]string{
 		{`ALTER TABLE common.p ALTER who SET DEFAULT set_config('app.tenant', 'c', false)`},
+		{`ALTER TABLE common.p ALTER who SET DEFAULT 'b', ADD more text`},
 		{`ALTER TABLE common.p ADD CHECK (set_config('work_mem', '5MB', false) <> '') NOT VALID`},
 		{`CREATE OR REPLACE VIEW common.as_a AS SELECT common.become('b')`},
 		{`DROP POLICY p ON common.p`, `CREATE POLICY p ON common.p USING (who <> common.me())`},

@@ -129,6 +129,7 @@ var columnTypes = subject{
 		{`ALTER TABLE common.t ALTER price TYPE varchar(30)`},
 		{`ALTER TABLE common.t ADD more int`},
 		{`ALTER TABLE common.t RENAME price TO was`, `ALTER TABLE common.t ADD price numeric(12,2)`},
+		{`ALTER TABLE common.t DROP price, ADD price double precision DEFAULT -1.5`},
 		{`DROP TABLE common.t`, `CREATE TABLE common.t (price numeric(12,2), id bigint)`},
 	},
 }
