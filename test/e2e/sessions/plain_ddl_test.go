@@ -25,10 +25,21 @@ func checkTenantStaysWithOwner(t *testing.T, owner, other *Raw, statement string
 	owner.Asks(t, ShowTenant, "acme.")
 }
 
+// catalogReads is the number of reads, which changes together with the state in the same row.
+func catalogReads(l *Lab) string {
+	for _, row := range l.Rows("SHOW CATALOG") {
+		if row["database"] == l.DB && row["server"] == "primary" && row["looks"] != "" {
+			return row["looks"]
+		}
+	}
+	l.T.Fatal("SHOW CATALOG has no row for the database")
+	return ""
+}
+
 func TestPlainMigrationCausesNoCatalogRead(t *testing.T) {
 	t.Parallel()
 	l, migration, other := newSharedConnection(t, "", migratedSchema)
-	reads := l.Measured("catalog_looks_total")
+	reads := catalogReads(l)
 	for _, ddl := range []string{
 		`ALTER TABLE t ADD COLUMN c int`,
 		`ALTER TABLE "t" ADD COLUMN "d" text DEFAULT 'it''s' NOT NULL; ALTER TABLE "t" ALTER COLUMN "d" DROP DEFAULT, ALTER "d" DROP NOT NULL`,
@@ -42,11 +53,11 @@ func TestPlainMigrationCausesNoCatalogRead(t *testing.T) {
 	migration.Says(t, "1 2 C[ALTER TABLE] Z[I]", Parse("", "ALTER TABLE t ADD g jsonb"), Bind("", ""), Execute("", 0), Sync)
 	migration.Says(t, "1 2 C[ALTER TABLE] Z[I]", Parse("s", "ALTER TABLE t ADD h uuid"), Bind("", "s"), Execute("", 0), Sync)
 	l.KnowsCatalog(other)
-	Same(t, "reads after plain DDL", l.Measured("catalog_looks_total"), reads)
+	Same(t, "reads after plain DDL", catalogReads(l), reads)
 	checkTenantStaysWithOwner(t, migration, other, "DELETE FROM audited")
 
 	migration.Does(t, "ALTER TABLE t ADD i serial")
-	Await(t, "the catalog is read after a serial column", func() bool { return l.Measured("catalog_looks_total") > reads })
+	Await(t, "the catalog is read after a serial column", func() bool { return catalogReads(l) != reads })
 }
 
 // The catalog lasts for an hour, so only the statement's text can tell Fencepost of the new code.
