@@ -153,7 +153,7 @@ func (m *machine) reconnect(now, before time.Time, why error) []effect {
 	if m.phase != idle && m.phase != asking || !m.dialedAt.Before(before) {
 		return nil
 	}
-	effects := []effect{hangUp{}, &Lost{Host: m.host, Kind: Local, Expected: true, At: now, Err: why}}
+	effects := []effect{hangUp{}, &Lost{Host: m.host, Kind: Local, Expected: true, Opened: m.upSince, At: now, Err: why}}
 	return append(m.enter(effects, Connecting, nil), m.dial(now)...)
 }
 
@@ -230,7 +230,7 @@ func (m *machine) lost(now time.Time, f *failure) []effect {
 		m.flaps, m.failures = 0, 0
 	}
 	m.rest(now)
-	effects := []effect{&Lost{Host: m.host, Kind: f.kind, Code: f.code, Expected: f.expected, At: now, Err: f.err}}
+	effects := []effect{&Lost{Host: m.host, Kind: f.kind, Code: f.code, Expected: f.expected, Opened: m.upSince, At: now, Err: f.err}}
 	return append(m.enter(effects, Connecting, nil), m.tick(now)...)
 }
 

@@ -59,6 +59,7 @@ type (
 		// Expected: the server closed what was idle for too long (57P05, 25P03, 25P04), or the close was ours (Garbled, Local).
 		// That says nothing about the server.
 		Expected bool
+		Opened   time.Time // when the login finished
 		At       time.Time
 		Err      error
 	}

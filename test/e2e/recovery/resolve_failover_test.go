@@ -214,6 +214,7 @@ func TestResolveAfterCrashInPlace(t *testing.T) {
 				var unproved []*committer
 				switch event {
 				case "two crashes":
+					g.group.SeenHost(g.relay.addr) // The monitor gets this crash's warning, which says nothing about the earlier losses.
 					g.crashOneProcess()
 					unproved = unflushed
 				case "crash and promotion":
