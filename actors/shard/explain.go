@@ -83,8 +83,9 @@ func (e explainer) hint(rows []election.HostRow) (string, HintTopic) {
 		return fmt.Sprintf("Another member sees timeline %d at a host that this member does not list. Add %s to hosts and RELOAD. "+
 			"If that server is gone for good, run FORGET %s on the admin console."+forgetWarning, v.Floor.Timeline, v.Claim.Host, e.shard), HintOfOthersPrimary
 	case e.election.BehindFloor() && v.Floor.Timeline > v.Own:
-		return fmt.Sprintf("Another member sees or saw a primary on a later timeline: check this member's network connection to %s. "+
-			"If that server is gone for good or was promoted by mistake, run FORGET %s on the admin console."+forgetWarning, v.Claim.Host, e.shard), HintOfOthersPrimary
+		return fmt.Sprintf("Another member sees or saw a primary on a later timeline: check this member's network connection to %[1]s. %[3]s "+
+			"If %[1]s is gone for good or was promoted by mistake, run FORGET %[2]s on the admin console."+forgetWarning,
+			v.Claim.Host, e.shard, describeRefused(v, refusedWriters(rows))), HintOfOthersPrimary
 	}
 	return e.serverHint(rows), ""
 }
@@ -112,26 +113,9 @@ func (e explainer) clusterHint() string {
 
 // serverHint is the hint for a server that cannot be elected.
 func (e explainer) serverHint(rows []election.HostRow) string {
-	foreign := slices.ContainsFunc(rows, func(r election.HostRow) bool { return r.Foreign && r.Last.Verdict == role.Writable })
-	v := e.election.View()
-	floorHost := e.election.Record().Floor.Host
-	isFloorUnlisted := floorHost != "" && !foreign && !slices.ContainsFunc(rows, func(r election.HostRow) bool { return r.Host == floorHost })
-	switch behind := e.election.BehindFloor(); {
-	case behind && slices.ContainsFunc(rows, func(r election.HostRow) bool { return r.Last.NoTimelines && !r.Foreign && r.Objection != "" }):
-		return "A writable server was refused: another one was promoted after it, or it is a clone. If it is the right server, run FORGET " + e.shard + " on the admin console." + forgetWarning
-	case behind && foreign && e.fixedID:
-		return "A writable server belongs to a different cluster. If it is the right server, change system_identifier in the settings and RELOAD."
-	case behind && absentPrimary(v, rows) != "":
-		return fmt.Sprintf("The newer primary %[1]s does not answer Fencepost. %[3]s Another server is writable, "+
-			"but its timeline is older or it belongs to a different cluster. Only if you have given up %[1]s for good, run FORGET %[2]s on the admin console."+
-			forgetWarning, absentPrimary(v, rows), e.shard, e.wayBack())
-	case behind && isFloorUnlisted:
-		return fmt.Sprintf("Timeline %d was seen at %s, which is not in hosts. Add it and RELOAD. "+
-			"If that server has left the cluster for good, run FORGET %s on the admin console."+forgetWarning, v.Own, floorHost, e.shard)
-	case behind:
-		return "A writable server was refused: its timeline is older than one already used (was another server promoted, perhaps manually while a cluster manager " +
-			"was paused?), or it belongs to a different cluster. " +
-			"If it is the right server, run FORGET " + e.shard + " on the admin console." + forgetWarning
+	switch {
+	case e.election.BehindFloor():
+		return e.refusedWriterHint(rows)
 	case servesReadOnly(rows):
 		return "The primary is read-only by its own settings, and clients are still sent to it. Providers do that when the disk is nearly full."
 	case slices.ContainsFunc(rows, func(r election.HostRow) bool { return r.Only && r.Last.Verdict == role.InRecovery }):
@@ -144,17 +128,6 @@ func (e explainer) serverHint(rows []election.HostRow) string {
 		return fmt.Sprintf("%s cannot answer the monitor's query. %s", host, NoRoleAdvice)
 	case slices.ContainsFunc(rows, func(r election.HostRow) bool { return r.Last.Lacks() != "" }):
 		return NoControlAdvice
-	}
-	return ""
-}
-
-// absentPrimary is a host that was writable on the floor and is no standby since, or "". It may only be restarting.
-func absentPrimary(v election.View, rows []election.HostRow) role.Host {
-	for _, r := range rows {
-		wasOnFloor := r.Evidence.SystemID == v.Floor.SystemID && r.Evidence.Timeline == v.Floor.Timeline
-		if wasOnFloor && r.Last.Verdict == role.Writable && !r.Foreign && r.Strength != role.Proven {
-			return r.Host
-		}
 	}
 	return ""
 }

@@ -241,6 +241,51 @@ func TestHintBeginsWithTheAbsentPrimary(t *testing.T) {
 	})
 }
 
+// Whatever a restarted process finds, its hint names the servers, and offers the step that loses commits last.
+func TestHintAfterARestartBeginsWithTheSafeStep(t *testing.T) {
+	const (
+		absent = "The newer primary " + hostB + " does not answer Fencepost. Bring that server back"
+		seen   = "Timeline 2 was last seen at " + hostB + ". Find the primary of that timeline. Bring that server back"
+		older  = hostA + " is writable, but on the older timeline 1."
+		other  = hostA + " is writable, but belongs to a different cluster."
+	)
+	foreign := func() role.Observation {
+		o := primary(hostA, 1)
+		o.SystemID = 99
+		return o
+	}
+	for name, c := range map[string]struct {
+		hasFixedID               bool
+		finds                    func(p *place)
+		begins, refused, lastWay string
+	}{
+		"the old primary":    {false, func(p *place) { p.probed(primary(hostA, 1), standby(hostC)) }, absent, older, "FORGET main"},
+		"a demoted primary":  {false, func(p *place) { p.probed(primary(hostA, 1), standby(hostB)) }, seen, older, "FORGET main"},
+		"a restored primary": {false, func(p *place) { p.probed(primary(hostA, 1), primary(hostB, 1)) }, seen, older, "FORGET main"},
+		"another cluster":    {false, func(p *place) { p.probed(foreign()) }, absent, other, "FORGET main"},
+		"a fixed identifier": {true, func(p *place) { p.probed(foreign()) }, absent, other, "change system_identifier"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := settings(hostA, hostB, hostC)
+			s.StateFile = filepath.Join(t.TempDir(), "state")
+			if c.hasFixedID {
+				s.Election.SystemID = cluster
+			}
+			inPlace(t, s, func(p *place) {
+				p.run(3*time.Second, func() { p.probed(primary(hostB, 2), standby(hostC)) })
+				p.wantElected(hostB)
+				p.reopen()
+				p.run(3*time.Second, func() { c.finds(p) })
+				hint := p.shard.View().Hint
+				safe, last, _ := strings.Cut(hint, "Only if you have given up")
+				if !strings.HasPrefix(safe, c.begins) || !strings.Contains(safe, c.refused) || !strings.Contains(last, c.lastWay) {
+					t.Errorf("the hint is %q", hint)
+				}
+			})
+		})
+	}
+}
+
 // The primary was promoted long ago, so its recovery ended before its last commits, just as a clone's did.
 func TestPrimaryIsRecognisedAtAnotherAddress(t *testing.T) {
 	truePrimary := func() role.Observation { return promoted(hostA, 9000, 90) }
