@@ -82,6 +82,7 @@ export -f psql pg_ctl as_postgres
 export PRIMARY_DATA=$lab/pg1 STANDBY_DATA=$lab/pg2
 commands=$(marked_blocks sh)
 timeout 120 bash -eo pipefail -c "BASH_XTRACEFD=4; set -x; $commands" </dev/null 4>&1 &>>$transcript
+if grep -s 'login refused' fencepost.log; then fail "a command of the page leaves a refused login in the reader's log"; fi
 [ -z "${VERBOSE:-}" ] || cat $lab/output $transcript >&3
 trap - EXIT
 python3 "$repo/scripts/check-outputs.py" compare "$page" $transcript 2>&3

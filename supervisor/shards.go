@@ -58,7 +58,7 @@ func shardSettings(s *Fencepost, cfg *config.Config, c *config.Shard) shard.Sett
 		Interval: c.RoleCheckInterval, LoginLimit: cfg.Fencepost.ServerConnectTimeout, Election: e, Health: h,
 		Refuse: c.FailoverPolicy == config.FailoverRefuse, Warm: c.FailoverWarm, Balance: balances[c.StandbyBalance],
 		MaxLagTime: c.MaxLagTime, MaxLagBytes: uint64(c.MaxLagBytes), StateFile: c.StateFile, TLS: s.serverTLS.of(c.Name),
-		Sources: cfg.SourcesOf(c), SourceTTL: c.SourceTTL, SourceHint: c.SourcePolicy == config.SourceHint}
+		Sources: cfg.SourcesOf(c), SourceTTL: c.SourceTTL, SourceHint: c.SourcePolicy == config.SourceHint, HasLoginOfURL: cfg.IsOfURL()}
 	for _, host := range c.Hosts {
 		st.Hosts = append(st.Hosts, shard.HostSetting{Addr: host.Addr, Role: roles[host.Role]})
 	}

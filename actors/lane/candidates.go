@@ -33,8 +33,9 @@ func (l *Lane) probeCandidates() {
 	l.refuseHopelessLogins()
 }
 
-// refuseHopelessLogins refuses the logins that wait for a primary, if every host that may be the primary asks this pool for a login
-// method that Fencepost lacks. They go on waiting while a host is down, and while a standby may be about to succeed a known primary.
+// refuseHopelessLogins refuses the logins that wait for a primary, if every host that may be the primary refuses this pool's password,
+// or asks for a login method that Fencepost lacks. They go on waiting while a host is down, and while a standby may be about to succeed
+// a known primary.
 func (l *Lane) refuseHopelessLogins() {
 	v := l.view
 	if v.Elected != "" || len(v.Candidates) == 0 || len(l.logins.pending) == 0 {
@@ -48,12 +49,17 @@ func (l *Lane) refuseHopelessLogins() {
 	var refusal *pgerr.Error
 	for _, host := range v.Candidates {
 		hp := l.hostPool(host)
-		if !hp.machine.Refuses(l.now()) || !hp.refusal.IsUnsupportedServerMethod() {
+		if !hp.machine.Refuses(l.now()) || !isHopeless(hp.refusal) {
 			return
 		}
 		refusal = hp.refusal
 	}
 	l.logins.refuse(func(a *login) bool { return a.at == l.unplaced }, refusal)
+}
+
+// isHopeless leaves out a refusal by pg_hba.conf, which a cluster manager may use during a failover. refusal may be nil.
+func isHopeless(refusal *pgerr.Error) bool {
+	return refusal.IsUnsupportedServerMethod() || refusal != nil && refusal.Code == pgerr.InvalidPassword
 }
 
 // primaryWanted reports whether a checkout or login waits for the primary, or would be refused for lack of one. A login

@@ -22,6 +22,8 @@ type Settings struct {
 	User, Database string
 	Otherwise      []string    // databases for a host that refuses Database; MaxOtherwise at most
 	Source         auth.Source // another one: the monitors log in anew
+	// HasLoginOfURL says that the login comes from a URL, and not from a settings file.
+	HasLoginOfURL bool
 	// LoginLimit is server_connect_timeout.
 	LoginLimit time.Duration
 	// Interval is role_check_interval.
@@ -109,6 +111,8 @@ type HostRow struct {
 	Lag          trail.Lag // as of Last
 	// ExceedsMaxLag is set if Lag is beyond max_lag_time or max_lag_bytes.
 	ExceedsMaxLag bool
+	// HasLoginOfURL says that the monitor's login comes from a URL.
+	HasLoginOfURL bool
 }
 
 // Transition is one line of SHOW ELECTIONS.

@@ -63,7 +63,7 @@ func (a *decider) describe(now time.Time) Row {
 	row.SignOfLife = a.signOfLife(now)
 	why, _ := a.reads().objections(now, rows)
 	for i, h := range rows {
-		r := HostRow{HostRow: h, ReadsWhy: why[i], Lag: a.mem.trail.Lag(h.Last)}
+		r := HostRow{HostRow: h, ReadsWhy: why[i], Lag: a.mem.trail.Lag(h.Last), HasLoginOfURL: a.mem.settings.HasLoginOfURL}
 		r.Reads = r.ReadsWhy == ""
 		r.ExceedsMaxLag = a.reads().lagObjection(r.Lag) != ""
 		if w := a.monitors.hosts[h.Host]; w != nil {

@@ -91,6 +91,9 @@ func (a *answers) addURLFlags(c *cobra.Command, listenUsage string) {
 // takeArguments takes the answers that a URL gives, if there is one, and returns the path of the file to write.
 func (a *answers) takeArguments(args []string) (path string, err error) {
 	if i := slices.IndexFunc(args, isURL); i >= 0 {
+		if i+1 < len(args) && strings.HasPrefix(args[i+1], ",") {
+			return "", errSplitURL
+		}
 		err = a.takeURL(args[i])
 		if err == nil && a.password == "" {
 			err = a.findPassword()
@@ -250,6 +253,21 @@ func (a *answers) reportWritten(d draft, out io.Writer) {
 	}
 }
 
+// keepStateOfURL gives a draft the state file that serve has written for the same URL, and returns what to tell the user. Without such a
+// file, it returns "". It shares the file instead of copying it, because that process may still see a failover.
+func (a *answers) keepStateOfURL(d *draft) string {
+	path := findStateFile(a.url.Hosts)
+	switch {
+	case path == "":
+		return ""
+	case a.service || d.fleet != "": // The file is for another system user or for other machines.
+		return fmt.Sprintf("To remember the failovers that fencepost serve has seen with this URL, copy %s to each new state_file before the first start.\n"+
+			"The user that runs Fencepost must own the copy.\n", path)
+	}
+	d.state = path
+	return fmt.Sprintf("It keeps using %s, the state file of this URL, so earlier failovers are remembered.\n", path)
+}
+
 // write checks every file before it writes the first one.
 func (a *answers) write(path string, out io.Writer) error {
 	a.adminPassword = cmp.Or(a.adminPassword, rand.Text())
@@ -257,6 +275,7 @@ func (a *answers) write(path string, out io.Writer) error {
 	if err != nil {
 		return err
 	}
+	aboutState := a.keepStateOfURL(&all[0])
 	var checked *config.Config
 	for _, d := range all {
 		if _, err := os.Lstat(d.path); err == nil {
@@ -285,6 +304,7 @@ func (a *answers) write(path string, out io.Writer) error {
 		}
 		a.reportWritten(d, out)
 	}
+	fmt.Fprint(out, aboutState)
 	for _, w := range checked.Warnings() {
 		fmt.Fprintln(out, "warning:", w)
 	}

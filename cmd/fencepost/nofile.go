@@ -112,19 +112,36 @@ func (a *answers) load(d draft, warnings []config.Problem) (*config.Config, erro
 	}
 	text := string(a.text(d))
 	made := config.Translation{
-		Text:  text,
-		At:    slices.Repeat([]string{urlPath}, strings.Count(text, "\n")),
-		Notes: warnings,
-		Load:  func(string) (*config.Config, error) { return a.load(d, warnings) },
+		Text:    text,
+		At:      slices.Repeat([]string{urlPath}, strings.Count(text, "\n")),
+		Notes:   warnings,
+		IsOfURL: true,
+		Load:    func(string) (*config.Config, error) { return a.load(d, warnings) },
 	}
 	return made.Parse(urlPath)
 }
 
-// chooseStateFile returns a path in the first directory that can be written. The name depends only on the set of hosts, so processes for
-// one cluster share what they know, whatever their ports and users, and those for other clusters do not.
-func chooseStateFile(hosts []string) (string, error) {
+// stateFileName depends only on the set of hosts, so processes for one cluster share what they know, whatever their ports and users,
+// and those for other clusters do not.
+func stateFileName(hosts []string) string {
 	sorted := slices.Sorted(slices.Values(hosts))
 	digest := sha256.Sum256([]byte(strings.Join(sorted, ",")))
+	return fmt.Sprintf("%x.state", digest[:8])
+}
+
+// findStateFile returns the state file that this user has from serving a URL with these hosts, or "". It creates nothing.
+func findStateFile(hosts []string) string {
+	for _, dir := range stateDirs() {
+		path := filepath.Join(dir, stateFileName(hosts))
+		if checkWritable(dir) == nil && !isMissing(path) {
+			return path
+		}
+	}
+	return ""
+}
+
+// chooseStateFile returns a path in the first directory that can be written.
+func chooseStateFile(hosts []string) (string, error) {
 	var failures []string
 	for _, dir := range stateDirs() {
 		err := os.MkdirAll(dir, 0o700)
@@ -132,7 +149,7 @@ func chooseStateFile(hosts []string) (string, error) {
 			err = checkWritable(dir)
 		}
 		if err == nil {
-			return filepath.Join(dir, fmt.Sprintf("%x.state", digest[:8])), nil
+			return filepath.Join(dir, stateFileName(hosts)), nil
 		}
 		failures = append(failures, err.Error())
 	}

@@ -48,10 +48,13 @@ func isMissing(path string) bool {
 
 // fileArgument accepts the settings file in the place of -c.
 func fileArgument(c *cobra.Command, args []string) error {
+	isRepeated := len(args) > 1 || c.Flags().Changed("config")
 	switch {
 	case len(args) == 0:
 		return nil
-	case len(args) > 1 || c.Flags().Changed("config"):
+	case isRepeated && (isURL(args[0]) || isURL(c.Flag("config").Value.String())):
+		return errSplitURL
+	case isRepeated:
 		return errors.New("name the settings file once")
 	}
 	return c.Flags().Set("config", args[0])

@@ -24,6 +24,9 @@ var (
 	variableName = regexp.MustCompile(`^[A-Za-z_]\w*$`)
 )
 
+// errSplitURL is for a further argument after a URL. The shell splits a URL at a space in its list of hosts.
+var errSplitURL = errors.New("another argument follows the URL: write one URL without spaces, as in postgres://USER@HOST1,HOST2/DATABASE")
+
 // isURL reports whether an argument stands for a URL. A file that exists is a file, whatever its name.
 func isURL(arg string) bool {
 	_, err := os.Stat(arg)

@@ -60,6 +60,24 @@ func TestStateFileBelongsToTheHosts(t *testing.T) {
 	}
 }
 
+func TestInitKeepsTheStateFileOfItsURL(t *testing.T) {
+	inNewHome(t)
+	served := loadURL(t, "postgres://app:p@pg1,pg2/shop").Shards["main"].StateFile
+	try.Must(t, os.WriteFile(served, []byte(`{"system_identifier":"7","timeline":2}`), 0o600))
+	for _, c := range []struct{ file, args, state, says string }{
+		{"same.toml", "postgres://ops2:q@pg2,pg1:5432", served, "It keeps using " + served},
+		{"other.toml", "postgres://app:p@pg3,pg4", "other.state", ""},
+		{"service.toml", "postgres://app:p@pg1,pg2 --service", "/var/lib/fencepost/main.state", "copy " + served},
+		{"fleet.toml", "postgres://app:p@pg1,pg2 --join 10.0.0.9,10.0.0.10", "fleet.state", "copy " + served},
+	} {
+		out := try.Get(execute(strings.Fields("init " + c.file + " " + c.args)...))
+		state := try.Get(config.Load(c.file)).Shards["main"].StateFile
+		if state != c.state || !strings.Contains(out, c.says) || strings.Contains(out, served) != (c.says != "") {
+			t.Errorf("%s: state_file is %s, want %s and %q in:\n%s", c.args, state, c.state, c.says, out)
+		}
+	}
+}
+
 func TestCommandsWithURLs(t *testing.T) {
 	inNewHome(t)
 	t.Setenv("GOOD", "postgres://app:secret@pg1,pg2/shop\n")
@@ -89,6 +107,9 @@ func TestCommandsWithURLs(t *testing.T) {
 		{"top postgress://app:secret@pg1", "takes no URL"},
 		{"explain --port 7", "you run no process on port 7"},
 		{"init postgres://app:secret@pg1, pg2/shop", "empty entry"},
+		{"serve postgres://app:secret@pg1, pg2/shop", "without spaces"},
+		{"check -c postgres://app:secret@pg1 ,pg2/shop", "without spaces"},
+		{"init postgres://app:secret@pg1 ,pg2", "without spaces"},
 		{"init postgress://app:secret@pg1", "must begin with"},
 		{"init env:GOOD --user other", "leave out --hosts and --user"},
 		{"init env:GOOD env:GOOD", "at most one URL"},

@@ -6,7 +6,7 @@ import (
 )
 
 // Advice recommends other values for settings whose defaults stay as they were released, and points out passwords that may be meant as
-// variables. It is in the order of the file's lines, for the command check. Unlike Warnings it is not logged, because the file may well be right.
+// variables. It is for the command check. Unlike Warnings it is not logged, because the file may well be right.
 func (c *Config) Advice() []Problem { return slices.Clone(c.advice) }
 
 // advise returns the Advice for valid settings. A file that sets a key has made its choice, and gets no advice on that key.
@@ -24,7 +24,7 @@ func (r *reader) advise(c *Config) []Problem {
 		}
 		if s.canChangePrimary() {
 			recommend(`is not set, so Fencepost forgets failovers when it restarts, and may then write to an old primary. `+
-				`Set it to a file such as "/var/lib/fencepost/`+name+`.state"`, "shards", name, "state_file")
+				`Set it to a file such as "/var/lib/fencepost/`+name+`.state", in a directory that Fencepost's user can write to`, "shards", name, "state_file")
 		}
 		if c.allowsStaleReads(s) && !r.has("shards", name, "max_lag_bytes") {
 			recommend(`is not set, so a standby serves reads however far it lags. Set it to a limit such as "30s", or to "0s" for no limit`,

@@ -107,6 +107,9 @@ func (o origin) parse(path string, data []byte, secrets secretSource) (*Config, 
 		c.warnings = append(slices.Clone(o.made.Notes), c.warnings...)
 	}
 	c.advice = o.made.places(r.inOrder(slices.Concat(r.advice, r.advise(c))))
+	if o.made != nil {
+		c.advice = append(slices.Clone(o.made.Advice), c.advice...)
+	}
 	c.source, c.files, c.origin = NewSecret(string(data)), seen.files, o
 	c.emptyFiles = r.emptyFiles
 	if len(r.removals) > 0 {
@@ -128,11 +131,17 @@ type Translation struct {
 	Text   string
 	At     []string                           // for each line of Text the one that it was made of, as file:line
 	Notes  []Problem                          // what Text lacks, for Warnings
+	Advice []Problem                          // on what only the original shows, for Config.Advice
 	Causes []Problem                          // what explains a problem at the same place, if there is one
 	Load   func(path string) (*Config, error) // makes it again
 	// HasBareShardKeys says that the original has no sections for shards, so a problem names a shard's key without its section.
 	HasBareShardKeys bool
+	// IsOfURL says that the original is a URL.
+	IsOfURL bool
 }
+
+// IsOfURL reports whether the settings were made of a URL, so that advice must not tell the user to edit them.
+func (c *Config) IsOfURL() bool { return c.origin.made != nil && c.origin.made.IsOfURL }
 
 // Parse is Parse for the text, with problems and warnings at the lines of the original. path is the original's.
 func (t *Translation) Parse(path string) (*Config, error) {

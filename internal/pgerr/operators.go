@@ -49,12 +49,17 @@ func Ailment(code, message []byte) *Error {
 	return FromServer(SeverityError, string(code), string(message), "", advice)
 }
 
+const checkExpiry = "Also check that the password has not expired (rolvaliduntil in pg_roles)."
+
+// URLLoginAdvice is for a process that serves a URL, and so has no settings that could be edited.
+const URLLoginAdvice = "Correct the user and the password in the URL, PGPASSWORD or ~/.pgpass, and start Fencepost again. " + checkExpiry
+
 // LoginAdvice says what to do about a server's refusal of a login, for which PostgreSQL gives no hint. It is empty for an unknown one.
 func LoginAdvice(code, message string) string {
 	switch {
 	case code == InvalidPassword:
 		return "The server refuses the password that Fencepost has for this user. Put the server's current password into Fencepost's settings " +
-			"or auth_file, and run RELOAD; on the admin console. Also check that the password has not expired (rolvaliduntil in pg_roles)."
+			"or auth_file, and run RELOAD; on the admin console. If Fencepost serves a URL, restart it with that password instead. " + checkExpiry
 	case IsAboutHBA(code, message):
 		return "Add a line for Fencepost's address to that server's pg_hba.conf, above any line that rejects it. " +
 			"Then run SELECT pg_reload_conf(); there. Check the other servers' files too."

@@ -22,7 +22,7 @@ import (
 // user or auth_user fails, if a shard would get no primary, or if the settings lock out certificates or a user of the console.
 // isSound is false then, and after any warning.
 func Run(ctx context.Context, cfg *config.Config, out io.Writer) (isSound bool, err error) {
-	r := &report{out: out}
+	r := &report{out: out, isOfURL: cfg.IsOfURL()}
 	cfg, unfit := r.askSources(ctx, cfg)
 	p := newPlan(cfg)
 	visits := p.requiredVisits()
@@ -69,6 +69,8 @@ func (r *report) checkShard(ctx context.Context, cfg *config.Config, s *config.S
 	if why := unserved(cfg, s, visits); why != "" {
 		r.say("%s: FAILED: %s", subject, why)
 		unfit = fmt.Errorf("%s would get no primary", subject)
+	} else if lacksListedPrimary(s, visits) {
+		r.note(subject, "all hosts are standbys, so Fencepost will report that the shard has no primary. List the primary too, even if clients only read")
 	} else if note := aboutFresh(cfg, s, visits); note != "" {
 		r.note(subject, "%s", note)
 	}

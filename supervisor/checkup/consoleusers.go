@@ -55,7 +55,7 @@ func (p *plan) tellRefusedGuesses(r *report, visits []*visit) {
 	for _, user := range slices.Sorted(maps.Keys(refused)) {
 		switch v := refused[user]; {
 		case leavesNobody[v.shard.Name]:
-			r.warn(v.subject(), "the server admits none of the listed users, so correct the one that applications use: %s%s", v.refusal.Message, v.advice())
+			r.warn(v.subject(), "the server admits none of the listed users, so correct the one that applications use: %s%s", v.refusal.Message, v.advice(r.isOfURL))
 		case v.isOptional:
 			r.note(v.subject(), "%s. That matters only if an application logs in as this user of the console", v.refusal.Message)
 		}

@@ -102,6 +102,12 @@ func (v *visit) isReplica() bool {
 	return slices.ContainsFunc(v.monitors.Hosts, func(h config.Host) bool { return h.Addr == v.host && h.Role == config.RoleReplica })
 }
 
+// lacksListedPrimary reports whether all hosts have answered as standbys, although the settings expect a primary among them.
+func lacksListedPrimary(s *config.Shard, visits []*visit) bool {
+	standbys := only(answersOf(s, visits), func(v *visit) bool { return v.identity.InRecovery })
+	return len(standbys) == len(s.Hosts) && slices.ContainsFunc(standbys, func(v *visit) bool { return !v.isReplica() })
+}
+
 // unserved says why the answers of a shard's hosts leave its clients without a primary for good; "" if they do not.
 func unserved(cfg *config.Config, s *config.Shard, visits []*visit) string {
 	standbys := 0

@@ -15,6 +15,7 @@ import (
 type report struct {
 	out       io.Writer
 	hasWarned bool
+	isOfURL   bool // The settings were made of a URL.
 }
 
 func (r *report) warn(subject, format string, a ...any) {

@@ -23,7 +23,7 @@ func (r *report) tellRequired(visits []*visit) error {
 			continue
 		}
 		failed++
-		r.say("%s: FAILED: %v%s", v.subject(), v.err, v.advice())
+		r.say("%s: FAILED: %v%s", v.subject(), v.err, v.advice(r.isOfURL))
 	}
 	if failed > 0 {
 		return fmt.Errorf("%d of %d logins failed", failed, len(made))
@@ -50,12 +50,12 @@ func (r *report) tellOptional(visits, required []*visit) {
 		case v.refusal == nil:
 			r.warn(v.subject(), "%v", cause)
 		case slices.ContainsFunc(succeeded, v.isSameLogin):
-			r.warn(v.subject(), "another host admits this login, but it would fail here, for example after a failover: %s%s", v.refusal.Message, v.advice())
+			r.warn(v.subject(), "another host admits this login, but it would fail here, for example after a failover: %s%s", v.refusal.Message, v.advice(r.isOfURL))
 		case v.mayBeUnwanted():
 			r.note(v.subject(), "%s. That matters only if clients use this user in this database", v.refusal.Message)
 			continue
 		default:
-			r.warn(v.subject(), "%s%s", v.refusal.Message, v.advice())
+			r.warn(v.subject(), "%s%s", v.refusal.Message, v.advice(r.isOfURL))
 		}
 		isTold[key] = true
 	}
@@ -98,12 +98,15 @@ func (v *visit) mayBeUnwanted() bool {
 }
 
 // advice continues the text of a failure. It may be empty.
-func (v *visit) advice() string {
+func (v *visit) advice(isOfURL bool) string {
 	if v.refusal == nil {
 		return ""
 	}
 	if v.refusal.Code == pgerr.InvalidPassword && v.obstacle != "" { // PostgreSQL answers so for a missing role too.
 		return ". The server's catalog says that " + v.obstacle
+	}
+	if v.refusal.Code == pgerr.InvalidPassword && isOfURL {
+		return ". " + pgerr.URLLoginAdvice
 	}
 	return strings.TrimSuffix(". "+pgerr.LoginAdvice(v.refusal.Code, v.refusal.Message), ". ")
 }

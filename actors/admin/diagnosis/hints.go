@@ -67,6 +67,10 @@ func monitorHint(h *shard.HostRow) string {
 		return refusal + ". If the server requires TLS, set server_tls_sslmode to require or stricter. Otherwise: " + pgerr.LoginAdvice(h.MonitorCode, h.MonitorErr)
 	case isFaultOfServer:
 		return refusal + ". " + pgerr.LoginAdvice(h.MonitorCode, h.MonitorErr)
+	case h.HasLoginOfURL && h.MonitorCode == pgerr.InvalidPassword:
+		return refusal + ". " + pgerr.URLLoginAdvice
+	case h.HasLoginOfURL:
+		return refusal + ". Check that the URL's user exists on that server, and may connect to the URL's database. If you correct the URL, start Fencepost again."
 	}
 	return refusal + ": set monitor_user and monitor_password of the shard."
 }

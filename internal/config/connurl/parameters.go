@@ -32,6 +32,12 @@ var honouredValues = map[string][]string{
 	"sslnegotiation":       {"postgres"},
 }
 
+// validValues has the parameters whose wrong values pgconn refuses without naming the right ones.
+var validValues = map[string][]string{
+	"sslmode":         {"disable", "allow", "prefer", "require", "verify-ca", "verify-full"},
+	"channel_binding": {"disable", "prefer", "require"},
+}
+
 // variables are those of libpq that say how to log in, with their parameters. Some are listed only to be refused, because ignoring them
 // would weaken a login. pgconn applies the variables for the host, port, user, database and timeout. Those that describe a session, such
 // as PGOPTIONS, are left to the clients.
@@ -72,7 +78,19 @@ func readParameters(query string) (parameters, error) {
 	if refused != nil {
 		return nil, fmt.Errorf("%s. Remove what is meant for clients, because Fencepost uses the URL for its own connections", strings.Join(refused, "; "))
 	}
-	return params, nil
+	return params, params.checkValues()
+}
+
+// checkValues does not repeat a wrong value, which a typo may have joined with the password.
+func (p parameters) checkValues() error {
+	for _, variable := range slices.Sorted(maps.Keys(variables)) {
+		name := variables[variable]
+		isLeftToPgconn := p[name] == "" || strings.Contains(p[name], "=") // It has a default, or reports the missing ampersand.
+		if values := validValues[name]; values != nil && !isLeftToPgconn && !slices.Contains(values, p[name]) {
+			return fmt.Errorf("%s must be one of %s: correct it in the URL or in %s", name, strings.Join(values, ", "), variable)
+		}
+	}
+	return nil
 }
 
 // parseQuery skips a malformed parameter, which pgconn then reports. url.ParseQuery would take a plus sign for a space.

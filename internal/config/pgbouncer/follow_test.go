@@ -82,6 +82,9 @@ func TestRefusedLines(t *testing.T) {
 		{"host=a,b monitor_password=hunter2" + readWrite + "\nb = host=b,a monitor_password=hunter22" + readWrite, "",
 			"p.ini:3: monitor_password: must be the same as at p.ini:2"},
 		{"host=a,b" + readWrite + "\nb = host=c,d" + readWrite, "state_file = s", "p.ini:3: state_file: is needed on this line"},
+		{"host=a,b" + readWrite + "\nb = host=b target_session_attrs=prefer-standby", "state_file = s", "list the same hosts on all lines"},
+		{"host=a:5432,b:5432" + readWrite, "", "p.ini:2: host: must not contain a port; write it in port, as in host=pg1,pg2 port=5432"},
+		{"host=a,[::1]:5433", "", "host: must not contain a port"},
 	} {
 		_, err := loadText(t, c.lines, c.more)
 		if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "hunter2") {
@@ -238,5 +241,44 @@ func TestImportKeepsTheShard(t *testing.T) {
 	}
 	if s := shardOfDatabase(imported, "ro"); s.MonitorPassword.Reveal() != "p" || s.OnPromotion != config.PromotionHold {
 		t.Errorf("shard %+v", s)
+	}
+}
+
+func TestAdviceOnOverlappingLines(t *testing.T) {
+	const complete = monitorLogin + "state_file = s\non_promotion = hold\nmax_lag_time = 30"
+	for line, want := range map[string]string{
+		"* = host=a": "p.ini:3 *: has no target_session_attrs, so it keeps using a:5432 after a failover, even as an old primary. " +
+			"Unless that is intended, add target_session_attrs and copy host and port from p.ini:2",
+		"* = host=x,B. port=5432":                    "keeps using b:5432",
+		"* = host=a target=read-write":               "keeps using a:5432",
+		"ro = host=b,c target_session_attrs=standby": "p.ini:3 ro: lacks a:5432, so it cannot check its standbys' lag against that server. Copy host and port from p.ini:2",
+		"* = host=a state_file=t" + readWrite:        "p.ini:3 *: lacks b:5432, so it has no primary while that server is the primary. Copy host and port from p.ini:2",
+		"* = host=x":                                 "",
+		"* = host=a port=5433":                       "",
+		"* = host=c,b,a" + readWrite:                 "",
+		"* = host=x,y state_file=t" + readWrite:      "",
+	} {
+		c := mustLoad(t, "host=a,b,c"+readWrite+"\n"+line, complete)
+		var got []string
+		for _, advice := range c.Advice() {
+			got = append(got, advice.At+" "+advice.String())
+		}
+		isAsExpected := want == "" && len(got) == 0 || want != "" && len(got) == 1 && strings.Contains(got[0], want)
+		if !isAsExpected || len(c.Warnings()) > 0 {
+			t.Errorf("%s: advice %q, warnings %v; want %q", line, got, c.Warnings(), want)
+		}
+	}
+}
+
+func TestReadersLineNeedsNoPrimary(t *testing.T) {
+	const standby = " target_session_attrs=standby"
+	for lines, want := range map[string]string{
+		"host=b,c" + standby + "\nrw = host=a,b,c" + readWrite:              "[b:5432 c:5432] replica standby",
+		"host=b,c" + standby + "\nrw = host=a,b" + readWrite:                "[b:5432 c:5432] replica standby",
+		"host=a,b,c state_file=t" + standby + "\nrw = host=a,b" + readWrite: "[a:5432 b:5432 c:5432] auto standby",
+	} {
+		if got := describeDatabase(mustLoad(t, lines, monitorLogin+"state_file = s"), "app"); got != want {
+			t.Errorf("%s: %s, want %s", lines, got, want)
+		}
 	}
 }

@@ -106,6 +106,7 @@ type importer struct {
 	peerID    string
 	general   []entry // the section [pgbouncer]
 	shards    []*shard
+	lines     []lineHosts      // the section [databases]
 	refusals  []config.Problem // the mistakes that stop a start
 }
 
@@ -211,12 +212,15 @@ func (im *importer) databases(entries []entry) error {
 		}
 		hosts, ports := strings.Split(host, ","), strings.Split(port, ",")
 		addrs := im.addresses(e, hosts, ports)
+		line := lineHosts{entry: e, servers: canonicalServers(addrs)}
 		if followsPrimary(rest, len(addrs)) {
 			im.checkPorts(e, hosts, ports)
-			rest = im.follow(e, addrs, rest)
+			line.shard = im.shardOf(e, addrs)
+			rest = im.follow(line.shard, rest)
 		} else {
 			im.uncheckedHosts(quoteAll(addrs))
 		}
+		im.lines = append(im.lines, line)
 		for _, p := range rest {
 			if isShardKey(p.key) {
 				im.note(p, needsShardRule)
@@ -226,11 +230,16 @@ func (im *importer) databases(entries []entry) error {
 		}
 	}
 	im.writeShards()
+	im.adviseOnOverlaps()
 	return nil
 }
 
 // addresses returns the distinct hosts of a line as host:port.
 func (im *importer) addresses(e entry, hosts, ports []string) (addrs []string) {
+	if slices.ContainsFunc(hosts, hasPort) {
+		const rule = "must not contain a port; write it in port, as in host=pg1,pg2 port=5432, or port=5432,5433 if the hosts' ports differ"
+		im.refusals = append(im.refusals, config.Problem{At: e.at, Key: "host", Rule: rule})
+	}
 	for i, h := range hosts {
 		if h = strings.TrimSpace(h); h == "" {
 			im.note(e, "has an empty name in its list of hosts, which is left out")
@@ -246,13 +255,28 @@ func (im *importer) addresses(e entry, hosts, ports []string) (addrs []string) {
 	return addrs
 }
 
+// hasPort reports whether a name in host is written as host:port. The name of a directory may contain a colon.
+func hasPort(host string) bool {
+	name, _, err := net.SplitHostPort(strings.TrimSpace(host))
+	return err == nil && !strings.HasPrefix(name, "/")
+}
+
 // uncheckedHosts writes hosts with the role any, since PgBouncer does not check a server's role. addrs are in quotes.
 func (im *importer) uncheckedHosts(addrs []string) {
 	if len(addrs) > 1 {
 		im.line("# These hosts take turns. If they are a primary and its standbys, let Fencepost follow the primary (docs/failover.md):")
 		im.line("# hosts = [%s]", strings.Join(addrs, ", "))
 	}
-	im.line(`hosts = [{ addr = %s, role = "any" }]`, strings.Join(addrs, `, role = "any" }, { addr = `))
+	im.hostsWithRole(addrs, config.RoleAny)
+}
+
+// hostsWithRole writes the setting hosts. addrs are in quotes.
+func (im *importer) hostsWithRole(addrs []string, role config.Role) {
+	var tables []string
+	for _, addr := range addrs {
+		tables = append(tables, fmt.Sprintf("{ addr = %s, role = %q }", addr, role))
+	}
+	im.line("hosts = [%s]", strings.Join(tables, ", "))
 }
 
 // users writes a section for everybody in [users]; those of auth_file are read from there.

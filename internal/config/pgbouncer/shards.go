@@ -27,32 +27,33 @@ const needsShardRule = "has no effect without " + sessionAttrsKey
 type shard struct {
 	name     string
 	at       string   // the place of its first line
-	addrs    []string // in the order of their canonical forms
+	servers  []string // canonical and sorted
+	addrs    []string // the same servers, as they were written
 	settings []entry  // the shardKeys of its lines
 	// mayNeedPrimary is set if a line has another target than standby.
 	mayNeedPrimary bool
 }
 
-// isReaderEndpoint reports whether the shard is one address for standbys. With the role auto, it would be reported to lack its primary.
-func (s *shard) isReaderEndpoint() bool { return len(s.addrs) == 1 && !s.mayNeedPrimary }
+// hasOnlyReplicas reports whether a shard is for readers, and need not list the primary: it is one address, or a part of a cluster.
+// With the role auto, it would be reported to lack its primary.
+func (im *importer) hasOnlyReplicas(s *shard) bool {
+	_, larger := im.unlistedServer(s)
+	return !s.mayNeedPrimary && (len(s.addrs) == 1 || larger != nil)
+}
 
 // shardOf returns the shard of a line's hosts, however the line orders and spells them.
 func (im *importer) shardOf(line entry, addrs []string) *shard {
-	canonical := func(addr string) string { return config.Host{Addr: addr}.Canonical() }
 	byAddress := map[string]string{}
-	var servers []string
 	for _, addr := range addrs {
 		byAddress[canonical(addr)] = addr
-		servers = append(servers, canonical(addr))
 	}
-	slices.Sort(servers)
-	servers = slices.Compact(servers)
+	servers := canonicalServers(addrs)
 
 	name := shardName(servers)
 	if i := slices.IndexFunc(im.shards, func(s *shard) bool { return s.name == name }); i >= 0 {
 		return im.shards[i]
 	}
-	made := &shard{name: name, at: line.at}
+	made := &shard{name: name, at: line.at, servers: servers}
 	for _, server := range servers {
 		made.addrs = append(made.addrs, byAddress[server])
 	}
@@ -109,15 +110,16 @@ func (im *importer) writeShards() {
 	for _, s := range im.shards {
 		im.at = s.at
 		im.line("\n[shards.%s]", quote(s.name))
-		if s.isReaderEndpoint() {
-			im.line(`hosts = [{ addr = %s, role = "replica" }]`, quote(s.addrs[0]))
+		if im.hasOnlyReplicas(s) {
+			im.hostsWithRole(quoteAll(s.addrs), config.RoleReplica)
 		} else {
 			im.line("hosts = [%s]", strings.Join(quoteAll(s.addrs), ", "))
 		}
-		for _, e := range s.withDefaults(defaults) {
+		for _, e := range im.withDefaults(s, defaults) {
 			if e.key == "state_file" && e.section == "pgbouncer" {
 				if hasDefaultStateFile {
-					rule := "is needed on this line: lines with other hosts already use the file of [pgbouncer], and each shard needs its own"
+					rule := "is needed on this line: lines with other hosts already use the file of [pgbouncer], and each shard needs its own. " +
+						"If these servers belong to the same cluster, list the same hosts on all lines instead"
 					im.refusals = append(im.refusals, config.Problem{At: s.at, Key: e.key, Rule: rule})
 				}
 				hasDefaultStateFile = true
@@ -141,11 +143,11 @@ func (im *importer) shardDefaults() (defaults []entry) {
 }
 
 // withDefaults returns the shard's own settings, and the defaults for the other keys.
-func (s *shard) withDefaults(defaults []entry) []entry {
+func (im *importer) withDefaults(s *shard, defaults []entry) []entry {
 	settings := slices.Clone(s.settings)
 	for _, e := range defaults {
 		isOfAnotherUser := e.key == "monitor_password" && hasKey(s.settings, "monitor_user")
-		isNeedless := e.key == "state_file" && s.isReaderEndpoint()
+		isNeedless := e.key == "state_file" && im.hasOnlyReplicas(s)
 		if !hasKey(s.settings, e.key) && !isOfAnotherUser && !isNeedless {
 			settings = append(settings, e)
 		}

@@ -31,8 +31,7 @@ func followsPrimary(pairs []entry, hostCount int) bool {
 }
 
 // follow writes the shard and the target of a line that follows the primary. It returns the pairs that are left to write.
-func (im *importer) follow(line entry, addrs []string, pairs []entry) (rest []entry) {
-	shard := im.shardOf(line, addrs)
+func (im *importer) follow(shard *shard, pairs []entry) (rest []entry) {
 	target := im.target(pairs)
 	shard.mayNeedPrimary = shard.mayNeedPrimary || target != config.TargetStandby
 	im.line("shard = %s", quote(shard.name))

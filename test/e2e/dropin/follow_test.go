@@ -142,6 +142,49 @@ func TestINIHoldsAndRemembersAPromotion(t *testing.T) {
 	Same(t, "SHOW DATABASES without a primary", showRows(t, b, "SHOW DATABASES")[0]["host"], "127.0.0.1,127.0.0.1")
 }
 
+// A line for readers that lists only the standbys raises no alarm, and leaves a standby that is promoted.
+func TestINIWithALineOfStandbys(t *testing.T) {
+	t.Parallel()
+	g := StartGroup(t, Front{Standbys: 2})
+	old, next, other := g.Nodes[0], g.Nodes[1], g.Nodes[2]
+	all := fmt.Sprintf("app = host=127.0.0.1,127.0.0.1,127.0.0.1 port=%d,%d,%d dbname=$DB"+readWrite, old.Port, next.Port, other.Port)
+	readers := fmt.Sprintf("other = host=127.0.0.1,127.0.0.1 port=%d,%d dbname=$DB target_session_attrs=standby", next.Port, other.Port)
+	check := func(b *Bouncer) string {
+		out, err := exec.Command(b.Program, "check", "--connect", b.Dir+"/pgbouncer.ini").CombinedOutput()
+		Must(t, err, string(out))
+		return string(out)
+	}
+	Mentions(t, "check of the line alone", check(LayBouncer(t, g.Lab, withDatabases(readers, ""))), "all hosts are standbys")
+
+	b := LayBouncer(t, g.Lab, withDatabases(all+"\n"+readers, "state_file = state"))
+	Mentions(t, "check", check(b), "advice: other: lacks "+old.Addr())
+	b.Start(nil)
+	var shard any
+	Await(t, "the readers' hosts are listed as replicas", func() bool {
+		for _, row := range showRows(t, b, "SHOW REPLICATION") {
+			if row["configured_role"] == "replica" {
+				shard = row["shard"]
+			}
+		}
+		return shard != nil
+	})
+	hasNoAlarm := func() bool {
+		out, err := exec.Command(b.Program, "explain", fmt.Sprint(shard), b.Dir+"/pgbouncer.ini").CombinedOutput()
+		Must(t, err, string(out))
+		return strings.Contains(string(out), "- Nothing.")
+	}
+	Await(t, "the readers' shard is healthy", hasNoAlarm)
+
+	Must(t, old.Kill())
+	g.Promote(next)
+	servedBy(t, "a write", next)(Served(b.Place, true))
+	Await(t, "the readers' shard has seen the promotion", func() bool {
+		return strings.Contains(fmt.Sprint(showRows(t, b, "SHOW REPLICATION")), "role:writable")
+	})
+	servedBy(t, "a read", other)(Served(b.Place, false, "database", "other"))
+	Await(t, "the readers' shard is healthy after the promotion", hasNoAlarm)
+}
+
 // showRows returns the rows of a console command.
 func showRows(t *testing.T, b *Bouncer, command string) []map[string]any {
 	t.Helper()

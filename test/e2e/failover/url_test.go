@@ -131,6 +131,7 @@ func TestURLFollowsAFailoverAndRemembersIt(t *testing.T) {
 	go func() { written <- fmt.Sprint(value(ctx, p.place("e2e"), insertAndTellPort)) }()
 	Await(t, "the old primary is checked and not chosen", func() bool { return strings.Contains(p.run("console", "SHOW REPLICATION"), "| writable") })
 	Same(t, "the write waits", poll.Stays(500*time.Millisecond, func() bool { return len(written) == 0 }), true)
+	Mentions(t, "the hint", p.run("console", "SHOW SHARDS"), "The newer primary "+next.Addr(), old.Addr()+" is writable")
 	Must(t, next.Start(ctx))
 	Same(t, "the server of the write after the restart", <-written, fmt.Sprint(strconv.Itoa(next.Port), nil))
 
@@ -168,6 +169,30 @@ func TestURLKeepsItsPasswordAndAdmitsNobodyElse(t *testing.T) {
 	for line := range strings.Lines(shown + p.Log()) {
 		if strings.Contains(line, "staple") { // This word of the password is the same with and without percent-encoding.
 			t.Errorf("the password is shown: %q", line)
+		}
+	}
+}
+
+func TestURLWithAWrongPassword(t *testing.T) {
+	t.Parallel()
+	g := StartGroup(t, Front{Standbys: 1})
+	home := t.TempDir()
+	location := urlOf(url.UserPassword(AppUser, "wrong"), "e2e", g.Nodes...)
+	p := layURLPooler(t, home, nil, location).start()
+
+	// This ends before client_login_timeout, so the login must not wait for a primary.
+	ctx, cancel := context.WithTimeout(t.Context(), Patience)
+	defer cancel()
+	_, err := Connect(ctx, p.place("e2e"), AppUser, "wrong")
+	Mentions(t, "the client's error", fmt.Sprint(err), "password authentication failed", "28P01")
+
+	check := exec.Command(try.Get(Program()), "check", "--connect", location)
+	check.Env = p.env
+	checked, _ := check.CombinedOutput()
+	for _, advice := range []string{string(checked), p.run("explain"), p.run("console", "SHOW SHARDS")} {
+		Mentions(t, "the advice", advice, "PGPASSWORD", "~/.pgpass")
+		if strings.Contains(advice, "monitor_user") || strings.Contains(advice, "auth_file") {
+			t.Errorf("the advice names a setting: %s", advice)
 		}
 	}
 }
