@@ -103,4 +103,4 @@ bench-catalog: ## what the catalog costs on large schemas, beside PgBouncer; a m
 bench-servers: ## what members and many databases cost the servers, beside the last release; a missed aim fails (ONLY=scenes); 35 minutes
 	$(call servers,18)
 	@scripts/install.sh git
-	$(BUILD_ENV) $(GO) run ./soak/bench/servers $(if $(ONLY),-only $(ONLY)) $(if $(FENCEPOST),-fencepost $(FENCEPOST)) $(BENCHFLAGS)
+	$(BUILD_ENV) $(GO) run ./soak/bench/servers $(if $(ONLY),-only '$(ONLY)') $(if $(FENCEPOST),-fencepost $(FENCEPOST)) $(BENCHFLAGS)

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"path"
 	"slices"
 	"strings"
 	"syscall"
@@ -45,7 +46,7 @@ func Main[Scene any](command string, scenes []Scene, nameOf func(Scene) string, 
 }
 
 func parseOptions(names []string) (o options, err error) {
-	only := flag.String("only", strings.Join(names, ","), "the scenes to run")
+	only := flag.String("only", strings.Join(names, ","), "the scenes to run; a * in a name matches any text")
 	flag.StringVar(&o.fencepost, "fencepost", "", "a prebuilt Fencepost (default: build this tree)")
 	flag.StringVar(&o.pgbouncer, "pgbouncer", "", "the PgBouncer to compare with (default: the machine's, or Debian's newest)")
 	flag.StringVar(&o.version, "pg", "18", "the major version of PostgreSQL")
@@ -53,13 +54,24 @@ func parseOptions(names []string) (o options, err error) {
 	if flag.NArg() > 0 {
 		return o, fmt.Errorf("unexpected argument %q", flag.Arg(0))
 	}
-	o.scenes = strings.Split(*only, ",")
-	for _, name := range o.scenes {
-		if !slices.Contains(names, name) {
-			return o, fmt.Errorf("unknown scene %q: choose from %s", name, strings.Join(names, ", "))
+	for pattern := range strings.SplitSeq(*only, ",") {
+		found := matching(pattern, names)
+		if len(found) == 0 {
+			return o, fmt.Errorf("unknown scene %q: choose from %s", pattern, strings.Join(names, ", "))
 		}
+		o.scenes = append(o.scenes, found...)
 	}
 	return o, nil
+}
+
+// matching returns no name if the pattern is malformed.
+func matching(pattern string, names []string) (found []string) {
+	for _, name := range names {
+		if matches, _ := path.Match(pattern, name); matches {
+			found = append(found, name)
+		}
+	}
+	return found
 }
 
 func run[Scene any](command string, o options, scenes []Scene, play Play[Scene]) (err error) {

@@ -3,14 +3,13 @@ package main
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"time"
 
 	"fencepost/soak/bench/beside"
-	"fencepost/soak/rig/pgbouncer"
 	"fencepost/soak/rig/pgcluster"
 	"fencepost/soak/rig/poll"
-	"fencepost/soak/rig/product"
 	"fencepost/soak/rig/try"
 )
 
@@ -19,6 +18,9 @@ import (
 
 const (
 	tablesPerDatabase = 60
+	writeEvery        = 7
+	// lightLoad and heavyLoad are the statements a second in all databases together.
+	lightLoad, heavyLoad = 100, 2000
 	// warmUp is as long as a budget is saved up for. A member that needs twice its budget has used up its savings by then.
 	warmUp, measuredPeriod = time.Minute, 40 * time.Second
 	// busyProcesses compete for the processors where the servers are short of CPU.
@@ -51,39 +53,19 @@ func (s spread) name() string {
 	return name
 }
 
-// side is a server with its poolers.
-type side struct {
-	server *pgcluster.Cluster
-	addrs  []string
-	load   *randomLoad
-}
-
 func (s spread) play(ctx context.Context, l *beside.Lab, binaries arms[string]) []figure {
+	databases := databaseNames(s.databases)
 	var sides []*side
-	for _, binary := range []string{binaries.present, binaries.released} {
-		fencepost := &side{server: s.startServer(ctx, l)}
-		defer stopCluster(fencepost.server)
-		f := layFleet(ctx, l, binary, fencepost.server, s.members, nil)
-		defer f.kill()
-		try.To(product.StartAll(ctx, f))
-		for _, m := range f {
-			fencepost.addrs = append(fencepost.addrs, m.Addr)
-		}
-		sides = append(sides, fencepost)
+	for range 3 {
+		side := &side{server: startDatabases(ctx, l, "all", databases)}
+		defer side.stop()
+		sides = append(sides, side)
 	}
-	bouncers := &side{server: s.startServer(ctx, l)}
-	defer stopCluster(bouncers.server)
-	for range s.members {
-		addr, process := l.StartPgBouncer(ctx, pgbouncer.Config{Server: bouncers.server.Primary().Addr(), Database: "*", User: app, Password: app,
-			More: "pool_mode = transaction\nmax_client_conn = 1000\n"})
-		defer process.Kill() //nolint:errcheck // How it ends is not measured.
-		bouncers.addrs = append(bouncers.addrs, addr)
-	}
-	sides = append(sides, bouncers)
-
+	sides[0].startFencepost(ctx, l, binaries.present, s.members)
+	sides[1].startFencepost(ctx, l, binaries.released, s.members)
+	sides[2].startPgBouncers(ctx, l, s.members)
 	for _, side := range sides {
-		side.load = startRandomLoad(ctx, side.addrs, s.databaseNames())
-		defer side.load.stop()
+		side.load = startRandomLoad(ctx, side.addrs, spreadTraffic(databases, lightLoad))
 	}
 	if s.isShortOfCPU {
 		defer stopCluster(startBusyServer(ctx, l))
@@ -97,26 +79,36 @@ func (s spread) play(ctx context.Context, l *beside.Lab, binaries arms[string]) 
 	return s.figures(sides[0].costSince(earlier[0]), sides[1].costSince(earlier[1]), sides[2].costSince(earlier[2]))
 }
 
-func (s spread) databaseNames() []string {
+func databaseNames(count int) []string {
 	names := []string{app}
-	for i := 1; i < s.databases; i++ {
+	for i := 1; i < count; i++ {
 		names = append(names, fmt.Sprint(app, i))
 	}
 	return names
 }
 
-// startServer turns autovacuum off, because its work would hide a part of the difference between the poolers.
-func (s spread) startServer(ctx context.Context, l *beside.Lab) *pgcluster.Cluster {
-	c := try.Get(pgcluster.Start(ctx, pgcluster.Options{
-		Version: l.Version, Auth: "scram-sha-256", Databases: []string{app}, Roles: []pgcluster.Role{{Name: app, Password: app}},
-		Conf: map[string]string{"log_statement": "all", "log_connections": "on", "max_connections": "2000", "autovacuum": "off"},
-	}))
+// spreadTraffic reads and writes the tables that startDatabases creates.
+func spreadTraffic(databases []string, statementsASecond int) traffic {
+	return traffic{databases: databases, clientsPerDatabase: 3, statementsASecond: statementsASecond, nextStatement: readOrWrite}
+}
+
+func readOrWrite() string {
+	format := "SELECT n FROM t%d WHERE id = 1"
+	if rand.IntN(writeEvery) == 0 {
+		format = "UPDATE t%d SET n = n + 1 WHERE id = 1"
+	}
+	return fmt.Sprintf(format, rand.IntN(tablesPerDatabase))
+}
+
+// startDatabases starts a server whose databases all have the same tables.
+func startDatabases(ctx context.Context, l *beside.Lab, logStatement string, databases []string) *pgcluster.Cluster {
+	c := startServer(ctx, l, logStatement)
 	var schema strings.Builder
 	for i := range tablesPerDatabase {
 		fmt.Fprintf(&schema, "CREATE TABLE t%d (id serial PRIMARY KEY, n int NOT NULL DEFAULT 0); INSERT INTO t%[1]d DEFAULT VALUES;", i)
 	}
 	try.To(c.Primary().ExecIn(ctx, app, schema.String(), "GRANT ALL ON ALL TABLES IN SCHEMA public TO app"))
-	for _, name := range s.databaseNames()[1:] {
+	for _, name := range databases[1:] {
 		try.To(c.Primary().Exec(ctx, c.Primary().CreateDatabase(name)+" TEMPLATE app"))
 	}
 	return c
@@ -130,37 +122,6 @@ func startBusyServer(ctx context.Context, l *beside.Lab) *pgcluster.Cluster {
 		go conn.Exec(ctx, "DO $$BEGIN LOOP END LOOP; END$$") //nolint:errcheck // It ends with an error when the server stops.
 	}
 	return c
-}
-
-// reading has the counters of a side at one moment.
-type reading struct {
-	at       time.Time
-	logBytes int
-	cpu      time.Duration
-	sent     int64
-}
-
-func (s *side) read() reading {
-	server := s.server.Primary()
-	return reading{at: time.Now(), logBytes: len(server.Log()), sent: s.load.sent.Load(), cpu: server.CPUTime()}
-}
-
-// cost is what a server has paid for the load and the poolers.
-type cost struct {
-	addedTo100, loginsAMinute, percentOfCore float64
-}
-
-func (s *side) costSince(earlier reading) cost {
-	now := s.read()
-	logged := s.server.Primary().Log()[earlier.logBytes:now.logBytes]
-	statements := strings.Count(logged, "LOG:  statement: ") + strings.Count(logged, "LOG:  execute ")
-	logins := strings.Count(logged, "LOG:  connection authorized: ")
-	sent, period := float64(now.sent-earlier.sent), now.at.Sub(earlier.at)
-	return cost{
-		addedTo100:    100 * (float64(statements) - sent) / sent,
-		loginsAMinute: float64(logins) / period.Minutes(),
-		percentOfCore: 100 * (now.cpu - earlier.cpu).Seconds() / period.Seconds(),
-	}
 }
 
 // figures has aims of its own for twenty databases and one member. Elsewhere the aim is the release's figure, with room for chance.

@@ -26,6 +26,10 @@ var scenes = append([]scene{
 	{"promotion-3", compareTimes(3, mistakenPromotion)},
 	{"promotion-12", compareTimes(12, mistakenPromotion)},
 	{"failover-3", compareTimes(3, failover)},
+	{"catalog-add-column", inTurn(migration{statement: addColumn, maxRatio: 1.5}.measure)},
+	{"catalog-add-trigger", inTurn(migration{statement: addTrigger, maxPercentForReads: 10}.measure)},
+	{"catalog-heavy-load", inTurn(manyDatabases{statementsASecond: heavyLoad, maxRatio: 1.3}.measure)},
+	{"catalog-light-load", inTurn(manyDatabases{statementsASecond: lightLoad, maxAddedPercent: 4}.measure)},
 }, spreadScenes()...)
 
 // arms has one value for this tree and one for the last release.

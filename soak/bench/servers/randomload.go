@@ -14,11 +14,13 @@ import (
 	"fencepost/soak/rig/try"
 )
 
-const (
-	statementsASecond  = 100
-	writeEvery         = 7
-	clientsPerDatabase = 3
-)
+// traffic describes a randomLoad. statementsASecond is the sum over all databases.
+type traffic struct {
+	databases          []string
+	clientsPerDatabase int
+	statementsASecond  int
+	nextStatement      func() string
+}
 
 // randomLoad is a set of clients that send single statements at random times.
 type randomLoad struct {
@@ -28,20 +30,24 @@ type randomLoad struct {
 }
 
 // startRandomLoad spreads the clients of each database over the poolers at addrs.
-func startRandomLoad(ctx context.Context, addrs, databases []string) *randomLoad {
+func startRandomLoad(ctx context.Context, addrs []string, t traffic) *randomLoad {
 	l := &randomLoad{stopping: make(chan struct{})}
-	meanPause := time.Second * time.Duration(clientsPerDatabase*len(databases)) / statementsASecond
-	for _, database := range databases {
-		for i := range clientsPerDatabase {
-			conn := try.Get(pgconn.Connect(ctx, fmt.Sprintf("postgres://app:app@%s/%s?sslmode=disable", addrs[i%len(addrs)], database)))
-			l.clients.Go(func() error { return l.drive(ctx, conn, meanPause) })
+	meanPause := time.Second * time.Duration(t.clientsPerDatabase*len(t.databases)) / time.Duration(t.statementsASecond)
+	for _, database := range t.databases {
+		for i := range t.clientsPerDatabase {
+			conn := logIn(ctx, addrs[i%len(addrs)], database)
+			l.clients.Go(func() error { return l.drive(ctx, conn, meanPause, t.nextStatement) })
 		}
 	}
 	return l
 }
 
+func logIn(ctx context.Context, addr, database string) *pgconn.PgConn {
+	return try.Get(pgconn.Connect(ctx, fmt.Sprintf("postgres://app:app@%s/%s?sslmode=disable", addr, database)))
+}
+
 // drive keeps to its schedule, so that a slow server gets as many statements as a fast one.
-func (l *randomLoad) drive(ctx context.Context, conn *pgconn.PgConn, meanPause time.Duration) error {
+func (l *randomLoad) drive(ctx context.Context, conn *pgconn.PgConn, meanPause time.Duration, nextStatement func() string) error {
 	defer conn.Close(ctx)
 	due := time.Now()
 	for {
@@ -49,12 +55,8 @@ func (l *randomLoad) drive(ctx context.Context, conn *pgconn.PgConn, meanPause t
 		if !poll.At(due, l.stopping) {
 			return nil
 		}
-		format := "SELECT n FROM t%d WHERE id = 1"
-		if rand.IntN(writeEvery) == 0 {
-			format = "UPDATE t%d SET n = n + 1 WHERE id = 1"
-		}
 		l.sent.Add(1)
-		if err := conn.Exec(ctx, fmt.Sprintf(format, rand.IntN(tablesPerDatabase))).Close(); err != nil {
+		if err := conn.Exec(ctx, nextStatement()).Close(); err != nil {
 			return err
 		}
 	}
