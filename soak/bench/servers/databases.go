@@ -58,6 +58,7 @@ func (s spread) play(ctx context.Context, l *beside.Lab, binaries arms[string]) 
 	var sides []*side
 	for range 3 {
 		side := &side{server: startDatabases(ctx, l, "all", databases)}
+		defer stopCluster(side.server)
 		defer side.stop()
 		sides = append(sides, side)
 	}

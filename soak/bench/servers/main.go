@@ -28,8 +28,8 @@ var scenes = append([]scene{
 	{"failover-3", compareTimes(3, failover)},
 	{"catalog-add-column", inTurn(migration{statement: addColumn, maxRatio: 1.5}.measure)},
 	{"catalog-add-trigger", inTurn(migration{statement: addTrigger, maxPercentForReads: 10}.measure)},
-	{"catalog-heavy-load", inTurn(manyDatabases{statementsASecond: heavyLoad, maxRatio: 1.3}.measure)},
-	{"catalog-light-load", inTurn(manyDatabases{statementsASecond: lightLoad, maxAddedPercent: 4}.measure)},
+	{"catalog-heavy-load", manyDatabases{statementsASecond: heavyLoad, maxRatio: 1.3}.play},
+	{"catalog-light-load", manyDatabases{statementsASecond: lightLoad, maxAddedPercent: 4}.play},
 }, spreadScenes()...)
 
 // arms has one value for this tree and one for the last release.

@@ -40,9 +40,10 @@ type migration struct {
 func (m migration) measure(ctx context.Context, l *beside.Lab, binary string) []figure {
 	var p pair
 	p.fencepost.server = startTenants(ctx, l)
-	defer p.fencepost.stop()
+	defer stopCluster(p.fencepost.server)
 	p.pgbouncer.server = startTenants(ctx, l)
-	defer p.pgbouncer.stop()
+	defer stopCluster(p.pgbouncer.server)
+	defer p.stop()
 	p.start(ctx, l, binary, traffic{databases: []string{app}, clientsPerDatabase: 12, statementsASecond: 120, nextStatement: writeToTenant})
 	try.To(poll.For(ctx, migrationWarmUp))
 	member, server := p.fencepost.members[0], p.fencepost.server.Primary()

@@ -15,12 +15,17 @@ import (
 // pair has two equal servers, one behind Fencepost and one behind PgBouncer.
 type pair struct{ fencepost, pgbouncer side }
 
-// start needs the servers to be running.
+// start starts the poolers and their clients.
 func (p *pair) start(ctx context.Context, l *beside.Lab, binary string, t traffic) {
 	p.fencepost.startFencepost(ctx, l, binary, 1)
 	p.pgbouncer.startPgBouncers(ctx, l, 1)
 	p.fencepost.load = startRandomLoad(ctx, p.fencepost.addrs, t)
 	p.pgbouncer.load = startRandomLoad(ctx, p.pgbouncer.addrs, t)
+}
+
+func (p *pair) stop() {
+	defer p.pgbouncer.stop()
+	p.fencepost.stop()
 }
 
 // compareCPU returns the figures for what both servers use while work runs, and how long that has taken. An aim of 0 is none.
@@ -42,15 +47,21 @@ type manyDatabases struct {
 	maxRatio, maxAddedPercent float64
 }
 
-func (s manyDatabases) measure(ctx context.Context, l *beside.Lab, binary string) []figure {
+// play gives both programs the same servers, because it takes long to create the databases.
+func (s manyDatabases) play(ctx context.Context, l *beside.Lab, binaries arms[string]) []figure {
+	const period = 20 * time.Second
 	databases := databaseNames(200)
-	var p pair
-	p.fencepost.server = startDatabases(ctx, l, "none", databases)
-	defer p.fencepost.stop()
-	p.pgbouncer.server = startDatabases(ctx, l, "none", databases)
-	defer p.pgbouncer.stop()
-	p.start(ctx, l, binary, spreadTraffic(databases, s.statementsASecond))
-	try.To(poll.For(ctx, warmUp))
-	all, _ := p.compareCPU(func() { try.To(poll.For(ctx, measuredPeriod)) }, s.maxRatio, s.maxAddedPercent)
-	return all
+	ours := startDatabases(ctx, l, "none", databases)
+	defer stopCluster(ours)
+	theirs := startDatabases(ctx, l, "none", databases)
+	defer stopCluster(theirs)
+	measure := func(ctx context.Context, l *beside.Lab, binary string) []figure {
+		p := pair{fencepost: side{server: ours}, pgbouncer: side{server: theirs}}
+		defer p.stop()
+		p.start(ctx, l, binary, spreadTraffic(databases, s.statementsASecond))
+		try.To(poll.For(ctx, warmUp))
+		all, _ := p.compareCPU(func() { try.To(poll.For(ctx, period)) }, s.maxRatio, s.maxAddedPercent)
+		return all
+	}
+	return inTurn(measure)(ctx, l, binaries)
 }

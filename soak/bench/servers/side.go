@@ -47,9 +47,8 @@ func (s *side) startPgBouncers(ctx context.Context, l *beside.Lab, count int) {
 	}
 }
 
-// stop ends all that has been started. It ends the scene if a statement has failed.
+// stop ends the clients and the poolers, but not the server. It ends the scene if a statement has failed.
 func (s *side) stop() {
-	defer stopCluster(s.server)
 	defer s.members.kill()
 	for _, process := range s.bouncers {
 		defer process.Kill() //nolint:errcheck // How it ends is not measured.
