@@ -38,8 +38,8 @@ func (r *reader) Receive(self actor.Context) {
 		return
 	}
 	r.read(self)
-	// DDL may have passed meanwhile. If it was the last step of a migration, no session will ask for another read soon.
-	if catalogWatch := r.Ticket.Watch(); catalogWatch.IsOutdated() && r.ctx.Err() == nil {
+	// If the watch has put the next read off, a session or a lane asks for it later. They know whether this is still the right server.
+	if catalogWatch := r.Ticket.Watch(); catalogWatch.OwesRead() && r.ctx.Err() == nil {
 		if ticket, isDue := catalogWatch.Take(time.Now(), r.Server.Host); isDue {
 			next := r.Read
 			next.Ticket = ticket

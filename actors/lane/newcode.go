@@ -51,11 +51,12 @@ func (hp *hostPool) tickNewCode() {
 	}
 }
 
-// readCatalogAfterUse has the catalog read once more after the connection's last statement. After a failure only clients cause reads.
+// readCatalogAfterUse has the catalog read once more after the connection's last statement, and after a long migration.
+// After a failure only clients cause reads.
 func (e *entry) readCatalogAfterUse(w *watch.Watch) {
 	l := e.hp.lane
 	mayConnect := l.deps.ReadCatalog != nil && !l.paused && !l.draining && !e.slot.Retiring()
-	if mayConnect && w.Due(l.now()) && e.b.AwaitsCatalog(w) && !w.HasFailed() {
+	if mayConnect && w.Due(l.now()) && (e.b.AwaitsCatalog(w) || w.OwesRead()) && !w.HasFailed() {
 		l.deps.ReadCatalog(CatalogSource{Watch: w, Backend: e.b, Spec: l.spec, Lane: l.self, Loop: l.loop})
 	}
 }

@@ -24,6 +24,8 @@ const (
 	maxShortCheck = 50 * time.Millisecond
 	// checksPerFirstRead is less than how many checks take as long as a read of everything.
 	checksPerFirstRead = 5
+	// pausePerCost keeps the reads during a long migration at about 5 % of a core.
+	pausePerCost = 20
 )
 
 // Ticket is the right to read a catalog once. It must end with one call of Done.
@@ -36,6 +38,8 @@ type Ticket struct {
 	isRoutine bool
 	// isRegular says that nothing but the age of the last catalog has made the read due, and hadExpired that it is late.
 	isRegular, hadExpired bool
+	// followsSuspect says that Suspect has reported some of the DDL that has made the read due.
+	followsSuspect bool
 	// IsShortCheck says that the read is expected to find no change, and to be quick.
 	IsShortCheck bool
 	// HasLoggedIn is set by a reader that has opened a connection.
@@ -72,6 +76,8 @@ func (w *Watch) Take(now time.Time, host string) (t Ticket, ok bool) {
 		w.notBefore = now.Add(minBackoff)
 		return Ticket{}, false
 	}
+	t.followsSuspect = w.isSuspected
+	w.isSuspected = false
 	w.reading = now
 	w.restartCount(now)
 	return t, true
@@ -147,7 +153,8 @@ func (t Ticket) Done(now time.Time, c *catalog.Catalog, took time.Duration, err 
 		case err != nil:
 			w.noteFailure(now, err)
 		default:
-			w.noteCatalog(t, c, took, cost)
+			w.paceReadsAfterDDL(t, now, cost, c != w.last)
+			w.noteCatalog(t, c, took)
 		}
 		if !newCode.IsEmpty() {
 			w.noteDiscovery(now, newCode)
@@ -192,10 +199,23 @@ func (w *Watch) noteFailure(now time.Time, err error) {
 	w.notBefore = now.Add(w.backoff)
 }
 
-func (w *Watch) noteCatalog(t Ticket, c *catalog.Catalog, took, cost time.Duration) {
-	if w.isSuspected && c == w.last {
+// paceReadsAfterDDL keeps frequent DDL, or a frequent suspicion of it, from causing one read after another.
+//
+// A single statement can outdate one read before its end. Two such reads in a row show that a migration is going on, so the next one
+// is put off. That pause ends when a routine read would be due, because hidden state from new code can leak until a read finds the code.
+func (w *Watch) paceReadsAfterDDL(t Ticket, now time.Time, cost time.Duration, hasChanged bool) {
+	switch {
+	case t.followsSuspect && !hasChanged:
 		w.inVain.charge(inVainRate, t.began, cost)
+	case w.owesRead && t.isOutdated():
+		w.notBefore = earlier(now.Add(pausePerCost*cost), t.began.Add(w.interval()-lead(w.interval())))
 	}
+}
+
+// isOutdated reports whether DDL has passed since the read began. It needs the watch's mutex.
+func (t Ticket) isOutdated() bool { return t.outdatings != t.watch.outdatings }
+
+func (w *Watch) noteCatalog(t Ticket, c *catalog.Catalog, took time.Duration) {
 	times := t.timesOfItsKind()
 	*times = times.with(took)
 	switch w.last {
@@ -213,7 +233,7 @@ func (w *Watch) noteCatalog(t Ticket, c *catalog.Catalog, took, cost time.Durati
 	w.reads++
 	w.err = nil
 	w.backoff = 0
-	w.isOutdated = t.outdatings != w.outdatings
-	w.isSuspected = w.isSuspected && w.isOutdated
+	w.isOutdated = t.isOutdated()
+	w.owesRead = w.isOutdated
 	w.updateGuesses()
 }

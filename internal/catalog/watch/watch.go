@@ -60,15 +60,17 @@ type Watch struct {
 
 	last  *catalog.Catalog
 	began time.Time // when the read of last began
-	// isOutdated says that DDL has passed since then. isSuspected says that Suspect has reported some of it.
+	// isOutdated says that DDL has passed since then. isSuspected says that Suspect has reported some since the last Take.
 	isOutdated, isSuspected bool
-	outdatings              uint64
-	discoveries             []Discovery
-	hints, guesses          []string
+	// owesRead says that DDL has outdated last before its read had ended.
+	owesRead       bool
+	outdatings     uint64
+	discoveries    []Discovery
+	hints, guesses []string
 
 	// reading is when the read that is under way began, and zero if there is none.
 	reading time.Time
-	// notBefore puts the next read off, after a failure or a refusal by the budget.
+	// notBefore puts the next read off, after a failure, after a refusal by the budget, or during a migration.
 	notBefore    time.Time
 	backoff      time.Duration
 	countedSince time.Time
@@ -130,11 +132,12 @@ func (w *Watch) Last() *catalog.Catalog { return w.load().last }
 // Outdatings is how often DDL has outdated the catalog.
 func (w *Watch) Outdatings() uint64 { return w.load().outdatings }
 
-// IsOutdated reports whether DDL has passed since the last read began.
-func (w *Watch) IsOutdated() bool {
+// OwesRead reports whether DDL has passed during the last successful read. If that was the last step of a migration, no session may ask
+// for another read soon.
+func (w *Watch) OwesRead() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.isOutdated
+	return w.owesRead
 }
 
 // Since is Last if its read began no earlier than t, and otherwise nil.
@@ -229,6 +232,13 @@ func (w *Watch) publish() {
 
 func later(a, b time.Time) time.Time {
 	if a.After(b) {
+		return a
+	}
+	return b
+}
+
+func earlier(a, b time.Time) time.Time {
+	if a.Before(b) {
 		return a
 	}
 	return b
