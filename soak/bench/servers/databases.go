@@ -62,8 +62,8 @@ func (s spread) play(ctx context.Context, l *beside.Lab, binaries arms[string]) 
 		defer side.stop()
 		sides = append(sides, side)
 	}
-	sides[0].startFencepost(ctx, l, binaries.present, s.members)
-	sides[1].startFencepost(ctx, l, binaries.released, s.members)
+	sides[0].startFencepost(ctx, l, binaries.present, s.members, nil)
+	sides[1].startFencepost(ctx, l, binaries.released, s.members, nil)
 	sides[2].startPgBouncers(ctx, l, s.members)
 	for _, side := range sides {
 		side.load = startRandomLoad(ctx, side.addrs, spreadTraffic(databases, lightLoad))
@@ -139,6 +139,7 @@ func (s spread) figures(present, released, bouncer cost) []figure {
 	return []figure{
 		row("statements added to 100", present.addedTo100, released.addedTo100, 15, 0.5),
 		row("logins a minute", present.loginsAMinute, released.loginsAMinute, 10, 3),
+		{name: "% of a core added", value: present.percentOfCore - bouncer.percentOfCore, released: released.percentOfCore - bouncer.percentOfCore},
 		row("the server's CPU over PgBouncer's", present.percentOfCore/bouncer.percentOfCore, released.percentOfCore/bouncer.percentOfCore, 1.4, 0.05),
 	}
 }

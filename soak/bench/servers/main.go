@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"math"
 
 	"fencepost/soak/bench/beside"
 	"fencepost/soak/rig/fetch"
@@ -28,14 +29,16 @@ var scenes = append([]scene{
 	{"failover-3", compareTimes(3, failover)},
 	{"catalog-add-column", inTurn(migration{statement: addColumn, maxRatio: 1.5}.measure)},
 	{"catalog-add-trigger", inTurn(migration{statement: addTrigger, maxPercentForReads: 10}.measure)},
-	{"catalog-heavy-load", manyDatabases{statementsASecond: heavyLoad, maxRatio: 1.3}.play},
-	{"catalog-light-load", manyDatabases{statementsASecond: lightLoad, maxAddedPercent: 4}.play},
+	{"catalog-heavy-load", manyDatabases{statementsASecond: heavyLoad, maxRatio: 1.3}.compareReleases},
+	{"catalog-light-load", manyDatabases{statementsASecond: lightLoad, maxAddedPercent: 4}.compareReleases},
+	{"catalog-heavy-load-settings", manyDatabases{statementsASecond: heavyLoad}.compareSettings},
+	{"catalog-light-load-settings", manyDatabases{statementsASecond: lightLoad}.compareSettings},
 }, spreadScenes()...)
 
 // arms has one value for this tree and one for the last release.
 type arms[T any] struct{ present, released T }
 
-// figure is one row of the result. An aim of 0 is none.
+// figure is one row of the result. An aim of 0 is none, and a value of NaN was not measured.
 type figure struct {
 	name                 string
 	value, released, aim float64
@@ -65,14 +68,23 @@ func playAndReport(ctx context.Context, l *beside.Lab, s scene) (problems figure
 	return problems
 }
 
-func rounded(v float64) string { return fmt.Sprintf("%.3g", v) }
+func rounded(v float64) string {
+	if math.IsNaN(v) {
+		return ""
+	}
+	return fmt.Sprintf("%.3g", v)
+}
 
 func inTurn(m measure) func(context.Context, *beside.Lab, arms[string]) []figure {
 	return func(ctx context.Context, l *beside.Lab, binaries arms[string]) []figure {
-		all := m(ctx, l, binaries.present)
-		for i, f := range m(ctx, l, binaries.released) {
-			all[i].released = f.value
-		}
-		return all
+		return withReleased(m(ctx, l, binaries.present), m(ctx, l, binaries.released))
 	}
+}
+
+// withReleased fills in the release's values of the same figures.
+func withReleased(present, released []figure) []figure {
+	for i, f := range released {
+		present[i].released = f.value
+	}
+	return present
 }

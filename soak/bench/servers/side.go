@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"maps"
 	"strings"
 	"time"
 
@@ -30,8 +31,9 @@ func startServer(ctx context.Context, l *beside.Lab, logStatement string) *pgclu
 	}))
 }
 
-func (s *side) startFencepost(ctx context.Context, l *beside.Lab, binary string, members int) {
-	s.members = layFleet(ctx, l, binary, s.server, members, nil)
+// startFencepost adds the settings, which may be nil, to the section [fencepost] that init writes.
+func (s *side) startFencepost(ctx context.Context, l *beside.Lab, binary string, members int, settings product.Section) {
+	s.members = layFleet(ctx, l, binary, s.server, members, func(all product.Settings) { maps.Copy(all["fencepost"], settings) })
 	try.To(product.StartAll(ctx, s.members))
 	for _, m := range s.members {
 		s.addrs = append(s.addrs, m.Addr)
