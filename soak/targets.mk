@@ -100,7 +100,7 @@ bench-catalog: ## what the catalog costs on large schemas, beside PgBouncer; a m
 		$(if $(FENCEPOST),-fencepost $(FENCEPOST)) $(if $(PGBOUNCER),-pgbouncer $(PGBOUNCER)) $(BENCHFLAGS)
 
 .PHONY: bench-servers
-bench-servers: ## what members and many databases cost the servers, beside the last release; a missed aim fails (ONLY=scenes); 35 minutes
+bench-servers: ## what members and many databases cost the servers, beside the last release; a missed aim fails (ONLY=scenes); an hour
 	$(call servers,18)
 	@scripts/install.sh git
 	$(BUILD_ENV) $(GO) run ./soak/bench/servers $(if $(ONLY),-only '$(ONLY)') $(if $(FENCEPOST),-fencepost $(FENCEPOST)) $(BENCHFLAGS)

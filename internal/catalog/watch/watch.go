@@ -38,7 +38,7 @@ type Watch struct {
 	TempBuffersVary atomic.Bool
 	// Defining counts the open transactions that have DDL. Each calls Outdate or Suspect before it leaves the count.
 	Defining atomic.Int32
-	// Dropped counts the transactions with a DROP, GRANT or REVOKE, which need not outdate the catalog.
+	// Dropped counts the transactions with a DROP, GRANT, REVOKE or an ALTER TABLE that adds no code, which need not outdate the catalog.
 	Dropped atomic.Uint64
 	// PreparedDDL is set once a transaction with DDL has ended in PREPARE TRANSACTION.
 	PreparedDDL atomic.Bool

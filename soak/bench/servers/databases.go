@@ -125,10 +125,16 @@ func startBusyServer(ctx context.Context, l *beside.Lab) *pgcluster.Cluster {
 	return c
 }
 
+// ratioChance is by how much two runs of one program can differ in a ratio of CPU times.
+const ratioChance = 0.05
+
+// noWorseThan returns the aim for a figure that must not exceed the release's, with room for chance.
+func noWorseThan(released, chance float64) float64 { return 1.1*released + chance }
+
 // figures has aims of its own for twenty databases and one member. Elsewhere the aim is the release's figure, with room for chance.
 func (s spread) figures(present, released, bouncer cost) []figure {
 	row := func(name string, value, released, aimForTwenty, chance float64) figure {
-		f := figure{name: name, value: value, released: released, aim: 1.1*released + chance}
+		f := figure{name: name, value: value, released: released, aim: noWorseThan(released, chance)}
 		if s.databases == 20 && s.members == 1 {
 			f.aim = aimForTwenty
 		}
@@ -140,6 +146,6 @@ func (s spread) figures(present, released, bouncer cost) []figure {
 		row("statements added to 100", present.addedTo100, released.addedTo100, 15, 0.5),
 		row("logins a minute", present.loginsAMinute, released.loginsAMinute, 10, 3),
 		{name: "% of a core added", value: present.percentOfCore - bouncer.percentOfCore, released: released.percentOfCore - bouncer.percentOfCore},
-		row("the server's CPU over PgBouncer's", present.percentOfCore/bouncer.percentOfCore, released.percentOfCore/bouncer.percentOfCore, 1.4, 0.05),
+		row("the server's CPU over PgBouncer's", present.percentOfCore/bouncer.percentOfCore, released.percentOfCore/bouncer.percentOfCore, 1.4, ratioChance),
 	}
 }

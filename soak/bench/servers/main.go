@@ -29,8 +29,8 @@ var scenes = append([]scene{
 	{"failover-3", compareTimes(3, failover)},
 	{"catalog-add-column", inTurn(migration{statement: addColumn, maxRatio: 1.5}.measure)},
 	{"catalog-add-trigger", inTurn(migration{statement: addTrigger, maxPercentForReads: 10}.measure)},
-	{"catalog-heavy-load", manyDatabases{statementsASecond: heavyLoad, maxRatio: 1.3}.compareReleases},
-	{"catalog-light-load", manyDatabases{statementsASecond: lightLoad, maxAddedPercent: 4}.compareReleases},
+	{"catalog-heavy-load", manyDatabases{statementsASecond: heavyLoad}.compareReleases},
+	{"catalog-light-load", manyDatabases{statementsASecond: lightLoad}.compareReleases},
 	{"catalog-heavy-load-settings", manyDatabases{statementsASecond: heavyLoad}.compareSettings},
 	{"catalog-light-load-settings", manyDatabases{statementsASecond: lightLoad}.compareSettings},
 }, spreadScenes()...)

@@ -16,8 +16,7 @@ var twoHundredDatabases = databaseNames(200)
 
 // manyDatabases has the scenes in which one member spreads a load over 200 databases.
 type manyDatabases struct {
-	statementsASecond         int
-	maxRatio, maxAddedPercent float64
+	statementsASecond int
 }
 
 // turn is the run of one Fencepost.
@@ -29,13 +28,16 @@ type turn struct {
 	warmUp, period time.Duration
 }
 
-// compareReleases runs this tree and the last release with the settings that init writes.
+// compareReleases runs this tree and the last release with the settings that init writes. The tree must not be worse.
 func (s manyDatabases) compareReleases(ctx context.Context, l *beside.Lab, binaries arms[string]) []figure {
 	results := s.play(ctx, l,
 		turn{binary: binaries.present, warmUp: warmUp, period: 30 * time.Second},
 		turn{binary: binaries.released, warmUp: warmUp, period: 30 * time.Second},
 	)
-	return withReleased(results[0], results[1])
+	all := withReleased(results[0], results[1])
+	ratio := &all[len(all)-1]
+	ratio.aim = noWorseThan(ratio.released, ratioChance)
+	return all
 }
 
 // compareSettings runs only this tree, with the settings that save the server work.
@@ -74,6 +76,6 @@ func (s manyDatabases) measure(ctx context.Context, l *beside.Lab, p pair, t tur
 	defer p.stop()
 	p.start(ctx, l, t.binary, spreadTraffic(twoHundredDatabases, s.statementsASecond))
 	try.To(poll.For(ctx, t.warmUp))
-	all, _ := p.compareCPU(func() { try.To(poll.For(ctx, t.period)) }, s.maxRatio, s.maxAddedPercent)
+	all, _ := p.compareCPU(func() { try.To(poll.For(ctx, t.period)) }, 0)
 	return all
 }

@@ -57,7 +57,7 @@ func (m migration) measure(ctx context.Context, l *beside.Lab, binary string) []
 		migrated := time.Now()
 		awaitCatalog(ctx, member)
 		untilCurrent = time.Since(migrated)
-	}, m.maxRatio, 0)
+	}, m.maxRatio)
 	reads := server.EndedCPUTime() - endedBefore
 	return append(all,
 		figure{name: "% of a core for reads of the catalog", value: 100 * reads.Seconds() / period.Seconds(), aim: m.maxPercentForReads},

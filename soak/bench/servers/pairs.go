@@ -31,15 +31,16 @@ func (p *pair) stop() {
 	p.fencepost.stop()
 }
 
-// compareCPU returns the figures for what both servers use while work runs, and how long that has taken. An aim of 0 is none.
-func (p *pair) compareCPU(work func(), maxRatio, maxAddedPercent float64) ([]figure, time.Duration) {
+// compareCPU returns the figures for what both servers use while work runs, and how long that has taken. The last figure is the ratio.
+// A maxRatio of 0 is none.
+func (p *pair) compareCPU(work func(), maxRatio float64) ([]figure, time.Duration) {
 	ourStart, theirStart := p.fencepost.read(), p.pgbouncer.read()
 	work()
 	ours, theirs := p.fencepost.costSince(ourStart), p.pgbouncer.costSince(theirStart)
 	return []figure{
 		{name: "% of a core behind PgBouncer", value: theirs.percentOfCore},
 		{name: "% of a core behind Fencepost", value: ours.percentOfCore},
-		{name: "% of a core added", value: ours.percentOfCore - theirs.percentOfCore, aim: maxAddedPercent},
+		{name: "% of a core added", value: ours.percentOfCore - theirs.percentOfCore},
 		{name: "the server's CPU over PgBouncer's", value: ours.percentOfCore / theirs.percentOfCore, aim: maxRatio},
 	}, time.Since(ourStart.at)
 }
