@@ -36,7 +36,7 @@ type Watch struct {
 	FormatsVary atomic.Bool
 	// TempBuffersVary is set once a client could not set temp_buffers because of the temporary table of another.
 	TempBuffersVary atomic.Bool
-	// Defining counts the open transactions that have DDL. Each calls Outdate or Suspect before it leaves the count.
+	// Defining counts the open transactions that have DDL. Each calls Outdate or Suspect, or adds to Dropped, before it leaves the count.
 	Defining atomic.Int32
 	// Dropped counts the transactions with a DROP, GRANT, REVOKE or an ALTER TABLE that adds no code, which need not outdate the catalog.
 	Dropped atomic.Uint64
