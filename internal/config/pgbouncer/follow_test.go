@@ -81,7 +81,7 @@ func TestRefusedLines(t *testing.T) {
 		{"host=a,b" + readWrite, "monitor_password = hunter2", "p.ini:4: monitor_password: must be set together with monitor_user"},
 		{"host=a,b monitor_password=hunter2" + readWrite + "\nb = host=b,a monitor_password=hunter22" + readWrite, "",
 			"p.ini:3: monitor_password: must be the same as at p.ini:2"},
-		{"host=a,b" + readWrite + "\nb = host=c,d" + readWrite, "state_file = s", "p.ini:3: state_file: is needed on this line"},
+		{"host=a,b" + readWrite + "\nb = host=c,d" + readWrite, "state_file = s", "p.ini:3: state_file: is already used by p.ini:2, which has other hosts"},
 		{"host=a,b" + readWrite + "\nb = host=b target_session_attrs=prefer-standby", "state_file = s", "list the same hosts on all lines"},
 		{"host=a:5432,b:5432" + readWrite, "", "p.ini:2: host: must not contain a port; write it in port, as in host=pg1,pg2 port=5432"},
 		{"host=a,[::1]:5433", "", "host: must not contain a port"},

@@ -162,7 +162,7 @@ func pairs(e entry) (all []entry, err error) {
 			if strings.IndexAny(s, ";#") == 0 || mayBeInComment {
 				return nil, fmt.Errorf("%s: %s: %s", e.at, e.key, commentRule)
 			}
-			return nil, fmt.Errorf("%s: %s is not a list of key=value. Put a value with spaces in single quotes", e.at, e.key) // the text may hold a password
+			return nil, fmt.Errorf("%s: %s is not a list of key=value. Remove the spaces from a list of hosts, and put any other value with spaces in single quotes", e.at, e.key) // the text may hold a password
 		}
 		empty := key == "host" && nextPair.MatchString(rest)
 		rest = strings.TrimLeft(rest, " \t")

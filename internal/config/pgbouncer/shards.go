@@ -1,6 +1,7 @@
 package pgbouncer
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"path/filepath"
@@ -106,7 +107,7 @@ func (im *importer) writeShards() {
 		}
 	}
 	defaults := im.shardDefaults()
-	hasDefaultStateFile := false
+	var firstWithStateFile *shard
 	for _, s := range im.shards {
 		im.at = s.at
 		im.line("\n[shards.%s]", quote(s.name))
@@ -117,12 +118,12 @@ func (im *importer) writeShards() {
 		}
 		for _, e := range im.withDefaults(s, defaults) {
 			if e.key == "state_file" && e.section == "pgbouncer" {
-				if hasDefaultStateFile {
-					rule := "is needed on this line: lines with other hosts already use the file of [pgbouncer], and each shard needs its own. " +
-						"If these servers belong to the same cluster, list the same hosts on all lines instead"
+				if firstWithStateFile != nil {
+					rule := fmt.Sprintf("is already used by %s, which has other hosts than this line. If both lines are for one cluster, "+
+						"list the same hosts on all lines. Only for another cluster, give this line a state_file of its own", firstWithStateFile.at)
 					im.refusals = append(im.refusals, config.Problem{At: s.at, Key: e.key, Rule: rule})
 				}
-				hasDefaultStateFile = true
+				firstWithStateFile = cmp.Or(firstWithStateFile, s)
 			}
 			im.at = e.at
 			im.setting(im.shardValue(e), reflect.TypeFor[config.Shard]())
