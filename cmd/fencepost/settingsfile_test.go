@@ -16,6 +16,9 @@ func TestCommandsFindTheSettings(t *testing.T) {
 		t.Skip("this machine has settings of its own")
 	}
 	t.Chdir(t.TempDir())
+	usualSocketDirs := socketDirs
+	t.Cleanup(func() { socketDirs = usualSocketDirs })
+	socketDirs = []string{t.TempDir()} // A command without a file would find a Fencepost that runs on this machine.
 	console, err := net.Listen("tcp", "127.0.0.1:0")
 	try.Must(t, err)
 	defer console.Close()
