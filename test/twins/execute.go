@@ -34,6 +34,11 @@ func (g *generator) executeInSQL(c *guess) {
 	if values := g.values(c, s); values != nil {
 		sql += fmt.Sprintf("('%s')", strings.Join(values, "', '"))
 	}
+	// A custom plan divides by zero while it is made, and a generic plan only when it runs. PostgreSQL may choose a generic plan from the
+	// sixth execution on, which a statement that is prepared anew never reaches.
+	if strings.HasPrefix(sql, "EXPLAIN") {
+		sql = strings.Replace(sql, "('0')", "('2')", 1)
+	}
 	const anyEffect = stores | sets // The name may still stand for an earlier statement.
 	g.runStatement(c, statement{sql: sql, effect: anyEffect})
 	if g.oneIn(4) {
