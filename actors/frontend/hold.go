@@ -94,9 +94,10 @@ func (f *Frontend) needsItsConnectionNow(p []byte) bool {
 // holdsQueuedRequest reports whether a request that was in its pool's queue before the Hold must give its grant back. Otherwise a long
 // queue would keep the servers busy for the whole hold.
 func (f *Frontend) holdsQueuedRequest() bool {
-	if f.sessions.departure.heldClients < HoldAllButHolders {
-		return false
-	}
+	return f.sessions.departure.heldClients >= HoldAllButHolders && f.beginsHeldTransaction()
+}
+
+func (f *Frontend) beginsHeldTransaction() bool {
 	beginsTransaction := f.opening == nil && f.isAtOrdinaryWork() && !f.attempt.isRetry
 	return beginsTransaction && f.verdictOfHold() == ending.End
 }
@@ -111,5 +112,9 @@ func (f *Frontend) findOutIfHolder() {
 // serveHeldRequest lets a cancel find the held request where it finds any other: in the pool's queue, or on the client's own connection.
 func (f *Frontend) serveHeldRequest() {
 	f.releaseRequest()
-	f.serve(f.Conn.Stashed())
+	if f.phase == phase.Active {
+		f.activeData(f.Conn.Stashed())
+	} else {
+		f.idleData(f.Conn.Stashed())
+	}
 }
