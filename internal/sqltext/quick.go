@@ -44,10 +44,11 @@ func single(sql []byte) bool {
 	return end < 0 || over(sql, end+1, white) == len(sql)
 }
 
-// table passes over that of an INSERT or UPDATE, and the token behind it, which may be the parenthesis of its columns. It reports
-// whether that is certainly not settingsView.
+// table passes over that of an INSERT or UPDATE, and the token behind it, which may be the parenthesis of an INSERT's columns. It
+// reports whether that is certainly a table, and not settingsView.
 func (l *Lexer) table(head Token) bool {
-	if l.Is(head, "insert") && !l.Is(l.Next(), "into") {
+	isInsert := l.Is(head, "insert")
+	if isInsert && !l.Is(l.Next(), "into") {
 		return false
 	}
 	for {
@@ -56,7 +57,7 @@ func (l *Lexer) table(head Token) bool {
 			return false
 		}
 		if next.Sign != '.' {
-			return true
+			return isInsert || next.Sign != '('
 		}
 	}
 }

@@ -61,7 +61,8 @@ func TestScripts(t *testing.T) {
 // The quick look says nothing that reading would not, and whoever listens for names gets the same facts.
 func FuzzRead(f *testing.F) {
 	for _, sql := range []string{"SET a.b = 'x'", "SELECT set_config('a', E'\\'', f(x))", "LISTEN a; UNLISTEN *", "DO $a$SET a.b=1$a$", "/*/**/", `U&"a"`, "$1$",
-		"SELECT a. lower(1)", "SELECT f -- lower\n(1)", "/**/ INSERT INTO a.b (c) VALUES (now())", "UPDATE t SET a = abs(1);", "ROLLBACK TO s", "DROP DATABASE d"} {
+		"SELECT a. lower(1)", "SELECT f -- lower\n(1)", "/**/ INSERT INTO a.b (c) VALUES (now())", "UPDATE t SET a = abs(1);", "ROLLBACK TO s", "DROP DATABASE d",
+		"UPDATE A("} {
 		f.Add([]byte(sql))
 	}
 	f.Fuzz(func(t *testing.T, sql []byte) {
