@@ -260,6 +260,7 @@ func FuzzChoose(f *testing.F) {
 	}
 	f.Add(`WITH a(x) AS (SELECT ')' ESCAPE '\') SELECT (a).x[1].y FROM a JOIN (accounts) ON true; ;`)
 	f.Add(`SELECT current_setting('a.b'), 'c' /* fencepost: primary */, "d 1", 2.5e3, $$'$$, U&'a' UESCAPE '!'`)
+	f.Add("WITH'\x9a''\\'")
 	c := accounts(f)
 	f.Fuzz(func(t *testing.T, text string) {
 		sourceNeeds([]byte(text), true)
@@ -267,7 +268,11 @@ func FuzzChoose(f *testing.F) {
 		sql, _, _ := bytes.Cut([]byte(text), []byte{0})
 		outline := sqltext.AppendOutline(nil, sql)
 		reason, _ := c.choice.judge(sql)
-		if remembered, _ := c.choice.judge(outline); remembered != reason {
+		// Where backslashes matter, judge distrusts every byte beyond ASCII. Those that the outline drops stand in strings without a
+		// backslash, which end at the same place in every encoding. So both verdicts are safe.
+		hasBecomeASCII := !isASCII(string(sql)) && isASCII(string(outline))
+		isOnlyCautious := reason == Unreadable && hasBecomeASCII && bytes.ContainsRune(outline, '\\')
+		if remembered, _ := c.choice.judge(outline); remembered != reason && !isOnlyCautious {
 			t.Errorf("%q is %v, and its outline %q %v", text, reason, outline, remembered)
 		}
 		facts := sqltext.Read([]byte(text), nil)

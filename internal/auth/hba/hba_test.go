@@ -199,17 +199,21 @@ cert "CN=a b" ab
 	}
 }
 
-// FuzzRules: no file brings the parser down, and one without problems has rules that name what they were read from.
+// FuzzRules: no file brings the parser down, and each rule names the file that it was read from. A file without rules is valid,
+// because removing the last user's access must not make a reload fail.
 func FuzzRules(f *testing.F) {
 	for _, seed := range []string{"local all all trust", "host a,\"b\"\"c\" /^x$ 10.0.0.0 255.0.0.0 scram-sha-256 # x", "hostssl all @f ::1/0 cert map=m \\\n clientname=DN", "include f\ninclude_dir .",
-		`host all all all ldap ldapurl="ldap://h:1/b?a?sub?f" ldapbinddn=x`} {
+		`host all all all ldap ldapurl="ldap://h:1/b?a?sub?f" ldapbinddn=x`, ""} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		files := disk{"hba": text, "f": text}
-		rules, problems := Parse("hba", files, own)
-		if len(problems) == 0 && len(rules.All()) == 0 {
-			t.Error("neither rules nor problems")
+		rules, _ := Parse("hba", files, own)
+		for _, rule := range rules.All() {
+			file, _, _ := strings.Cut(rule.At, ":")
+			if _, exists := files[file]; !exists {
+				t.Errorf("a rule is at %q", rule.At)
+			}
 		}
 		rules.Find(Client{User: "all", Database: "all", Addr: netip.MustParseAddr("10.0.0.1")})
 	})
