@@ -201,14 +201,8 @@ twins: ## 10000 random scripts, directly and through Fencepost (SCRIPTS=n, FIRST
 	$(BUILD_ENV) $(GO) test -count=1 -timeout 6h -v ./test/twins -run TestTwins -scripts $(SCRIPTS) -first $(FIRST) -pg '$(PG)' -on '$(ON)' -standby '$(STANDBY)'
 
 .PHONY: fuzz
-fuzz: ## every fuzz target for FUZZTIME (10s)
-	@for pkg in $$($(GO) list ./...); do \
-		list=$$($(GO) test -list '^Fuzz' $$pkg); \
-		for f in $$(grep '^Fuzz' <<<"$$list" || true); do \
-			echo "== $$pkg $$f"; \
-			$(GO) test -run '^$$' -fuzz "^$$f\$$" -fuzztime $(FUZZTIME) $$pkg; \
-		done; \
-	done
+fuzz: ## each fuzz target for FUZZTIME (10s), also after one has failed (ONLY=part of a package's or target's name)
+	@$(BUILD_ENV) scripts/fuzz.sh -vet=off -fuzztime $(FUZZTIME)
 
 .PHONY: arch
 arch: ## the rules a machine can check: imports, purity, package docs, SQLSTATEs
