@@ -222,7 +222,7 @@ race: test-tools ## all tests under the race detector (cgo, so gcc)
 	@scripts/install.sh gcc
 	CGO_ENABLED=1 $(GO) test -race -timeout 20m -p 1 ./...
 
-RACE_PACKAGES := ./actors/... ./internal/eventloop/... ./supervisor/...
+RACE_PACKAGES := ./actors/... ./cluster/... ./internal/catalog/watch/... ./internal/eventloop/... ./supervisor/...
 
 # This only fills the build cache for race-actors.
 .PHONY: race-compile
@@ -230,7 +230,7 @@ race-compile:
 	@$(BUILD_ENV) CGO_ENABLED=1 $(GO) list -race -test -export $(RACE_PACKAGES) >/dev/null
 
 .PHONY: race-actors
-race-actors: test-program ## the actors, the event loops and the supervisor under the race detector
+race-actors: test-program ## the actors and the other packages whose state several goroutines share, under the race detector
 	$(call servers)
 	@scripts/install.sh gcc
 	@export CGO_ENABLED=1; $(call in_turn,-race,$(RACE_PACKAGES))
