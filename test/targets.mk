@@ -141,11 +141,6 @@ test-drivers: test-tools test-program ## every driver, JDBC, node-postgres, PDO,
 test-random: test-tools test-program ## only the tests with generated inputs: simulated histories, twin scripts and random runs of the pool
 	@$(GO_TEST) $(call only,Histories SameSeedSameHistory Twins LanesInRandomWorlds RandomSequences ImpossibleEvents) $(TALLY)
 
-.PHONY: test-full
-test-full: test-tools test-program ## test-long with the random and repeated tests at length, and each test on every version
-	@scripts/install.sh java node php django odbc partman
-	@FENCEPOST_E2E_FULL=1 FENCEPOST_WORLD_FULL=1 $(GO_TEST) -timeout 1h -p 1 ./... $(TALLY)
-
 .PHONY: test-parser
 test-parser: test-program ## the readers of SQL against PostgreSQL's parser, on its regression suite and on generated texts (REGRESSION_SQL=folder)
 	@[ -d '$(REGRESSION_SQL)' ] || scripts/regression-sql.sh '$(REGRESSION_SQL)'
@@ -235,6 +230,3 @@ race-actors: test-program ## the actors and the other packages whose state sever
 	@scripts/install.sh gcc
 	@export CGO_ENABLED=1; $(call in_turn,-race,$(RACE_PACKAGES))
 	@export CGO_ENABLED=1; $(GO_TEST) -race -p 1 -run '^Test$(TIMED)' $(filter $(RACE_PACKAGES:...=%),$(call packages_with,$(TIMED))) $(TALLY)
-
-.PHONY: check
-check: arch vet-tagged lint race ## arch, vet-tagged, lint, race
