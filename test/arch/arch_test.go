@@ -4,6 +4,7 @@ package arch
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"go/ast"
 	"go/importer"
@@ -395,29 +396,25 @@ func typeName(e ast.Expr) string {
 	return ""
 }
 
-// What is built stays out of the tree: it is large, and has paths of the machine that built it.
+// What is built stays out of the repository: it is large, and has paths of the machine that built it. Files that Git does not track,
+// such as an installation inside the clone, are their owner's business.
 func TestNothingBuiltIsInTheTree(t *testing.T) {
-	err := filepath.WalkDir(".", func(name string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() {
-			if d != nil && slices.Contains([]string{".git", "bin", "out"}, name) {
-				return fs.SkipDir
-			}
-			return err
-		}
-		if ignored := slices.Contains([]string{".test", ".prof"}, filepath.Ext(name)); ignored || !d.Type().IsRegular() {
-			return nil
-		}
+	tracked, err := exec.Command("git", "ls-files", "-z").Output()
+	if err != nil || len(tracked) == 0 {
+		t.Skipf("Git lists no files here: %v", err)
+	}
+	for name := range strings.SplitSeq(strings.TrimSuffix(string(tracked), "\x00"), "\x00") {
 		b, err := os.ReadFile(name)
 		isPicture := filepath.Dir(name) == "docs/pictures" && filepath.Ext(name) == ".png"
-		if len(b) > 1<<20 {
+		switch {
+		case errors.Is(err, fs.ErrNotExist): // Its removal is not staged yet.
+		case err != nil:
+			t.Error(err)
+		case len(b) > 1<<20:
 			t.Errorf("%s has %d bytes, more than a MiB", name, len(b))
-		} else if bytes.IndexByte(b, 0) >= 0 && !isPicture {
+		case bytes.IndexByte(b, 0) >= 0 && !isPicture:
 			t.Errorf("%s is no text", name)
 		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
 	}
 }
 
