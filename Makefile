@@ -10,6 +10,7 @@ MAKEFLAGS += --no-print-directory
 # Looked for once, when a target first needs it.
 GO = $(eval GO := $$(shell scripts/go.sh))$(if $(GO),$(GO),$(error no Go toolchain))
 LINT := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.10.0
 PREFIX ?= /usr/local
 
 # With these, install, demo and test share all compiled packages, and so do all clones. The compiler spends a third of its time collecting

@@ -212,6 +212,10 @@ vet-tagged: ## compile and vet the files that need a build tag
 	@scripts/install.sh gcc pam
 	@$(BUILD_ENV) scripts/vet-tagged.sh
 
+.PHONY: vuln
+vuln: ## known vulnerabilities that the code can reach, by govulncheck; needs the Go project's database (VULNFLAGS='-db URL': a copy of it)
+	@$(BUILD_ENV) $(GO) run $(GOVULNCHECK) $(VULNFLAGS) ./cmd/...
+
 .PHONY: race
 race: test-tools ## all tests under the race detector (cgo, so gcc)
 	@scripts/install.sh gcc
