@@ -8,7 +8,6 @@ require (
 )
 
 require (
-	github.com/jackc/pgx/v5 v5.13.0 // indirect
 	github.com/pganalyze/pg_query_go/v6 v6.2.5 // indirect
 	github.com/tetratelabs/wazero v1.12.0 // indirect
 	github.com/wasilibs/wazero-helpers v0.0.0-20250123031827-cd30c44769bb // indirect
