@@ -195,6 +195,10 @@ twins: ## 10000 random scripts, directly and through Fencepost (SCRIPTS=n, FIRST
 	$(call servers)
 	$(BUILD_ENV) $(GO) test -count=1 -timeout 6h -v ./test/twins -run TestTwins -scripts $(SCRIPTS) -first $(FIRST) -pg '$(PG)' -on '$(ON)' -standby '$(STANDBY)'
 
+.PHONY: cover
+cover: test-tools test-program ## the statements of the product that the tests run, by package and as a page in out/cover; about 25 minutes
+	@$(BUILD_ENV) scripts/cover.sh $(TESTFLAGS)
+
 .PHONY: fuzz
 fuzz: ## each fuzz target for FUZZTIME (10s), also after one has failed (ONLY=part of a package's or target's name)
 	@$(BUILD_ENV) scripts/fuzz.sh -vet=off -fuzztime $(FUZZTIME)

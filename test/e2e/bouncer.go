@@ -8,7 +8,9 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 )
 
 // Bouncer is a pooler that runs from a pgbouncer.ini, with a database of its own. $DIR, $PORT, $PGPORT, $DB and $PG in its files
@@ -78,13 +80,22 @@ func (b *Bouncer) Start(socket *os.File, flags ...string) *exec.Cmd {
 	}
 	Must(b.T, c.Start())
 	b.T.Cleanup(func() {
-		_, _ = c.Process.Kill(), c.Wait() // it may have ended
-		if b.T.Failed() || strings.Contains(b.Log(), "] ERROR ") && b.Program != os.Getenv("FENCEPOST_PGBOUNCER") {
-			b.T.Errorf("log:\n%.5000s", b.Log())
+		log := b.Log()
+		quit(c)
+		if b.T.Failed() || strings.Contains(log, "] ERROR ") && b.Program != os.Getenv("FENCEPOST_PGBOUNCER") {
+			b.T.Errorf("log:\n%.5000s", log)
 		}
 	})
 	b.Logs(fmt.Sprintf(`\[%d\] LOG process up`, c.Process.Pid))
 	return c
+}
+
+// quit ends a pooler at once. It is killed only if it does not obey, because a killed process leaves no counters for make cover.
+func quit(c *exec.Cmd) {
+	_ = c.Process.Signal(syscall.SIGQUIT) // It may have ended.
+	kill := time.AfterFunc(2*time.Second, func() { _ = c.Process.Kill() })
+	defer kill.Stop()
+	_ = c.Wait()
 }
 
 // Log is what the pooler has printed so far.

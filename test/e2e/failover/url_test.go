@@ -30,6 +30,11 @@ type urlPooler struct {
 	argv, env  []string
 }
 
+// bareEnvironment has none of libpq's variables. Under make cover, the program complains unless it has GOCOVERDIR.
+func bareEnvironment(home string) []string {
+	return []string{"HOME=" + home, "XDG_STATE_HOME=" + home, "GOCOVERDIR=" + os.Getenv("GOCOVERDIR")}
+}
+
 // layURLPooler prepares fencepost serve with these arguments, on a free port that has another free one after it.
 func layURLPooler(t *testing.T, home string, env []string, args ...string) *urlPooler {
 	t.Helper()
@@ -39,7 +44,7 @@ func layURLPooler(t *testing.T, home string, env []string, args ...string) *urlP
 		last = port
 		port = Place{Addr: FreeAddr(t)}.Port()
 	}
-	p := &urlPooler{t: t, home: home, port: strconv.Itoa(last), env: append([]string{"HOME=" + home, "XDG_STATE_HOME=" + home}, env...)}
+	p := &urlPooler{t: t, home: home, port: strconv.Itoa(last), env: append(bareEnvironment(home), env...)}
 	p.argv = append([]string{try.Get(Program()), "serve", "--port", p.port}, args...)
 	f, err := product.Lay(product.Config{
 		Dir:      t.TempDir(),
@@ -211,7 +216,7 @@ func TestURLWithTLSAndAPasswordFile(t *testing.T) {
 	location := urlOf(url.User(AppUser), "e2e", g.Node) + "?sslmode=verify-full&channel_binding=require&sslrootcert="
 	check := func(ca string) (string, error) {
 		c := exec.Command(try.Get(Program()), "check", "--connect", "--strict", location+ca)
-		c.Env = []string{"HOME=" + home, "XDG_STATE_HOME=" + home}
+		c.Env = bareEnvironment(home)
 		out, err := c.CombinedOutput()
 		return string(out), err
 	}

@@ -59,6 +59,7 @@ func newSharedFile(t *testing.T) *sharedFile {
 func (f *sharedFile) run(at Place, argv ...string) {
 	log := filepath.Join(f.dir, at.Name+".log")
 	env := []string{"MEMBER=" + at.Name, fmt.Sprint("PORT=", at.Port()), "BIND=" + f.nextBind}
+	env = append(env, "GOCOVERDIR="+os.Getenv("GOCOVERDIR")) // Under make cover, the program complains without it.
 	f.nextBind = FreeAddr(f.T)
 	p, err := program.Start(program.Command{Name: at.Name, Argv: argv, Dir: f.dir, Env: env, Log: log})
 	Must(f.T, err)
