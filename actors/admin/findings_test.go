@@ -93,6 +93,10 @@ func TestFindingsOfAShard(t *testing.T) {
 				losePrimary(r)
 				r.Held = election.Held{Candidate: r.Hosts[1].Host, Objection: role.Contested}
 			}},
+			{"has two primaries, so reads and writes are paused", "lacks commits from well before its promotion", func(r *shard.Row) {
+				losePrimary(r)
+				r.Held = election.Held{Candidate: r.Hosts[1].Host, Objection: role.ContestedAndStale}
+			}},
 			{"has no primary", "1. Check from another machine", losePrimary},
 			{"has no primary, and 10.0.0.1:5433 refuses", "!promote a standby", func(r *shard.Row) {
 				losePrimary(r)

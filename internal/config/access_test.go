@@ -84,6 +84,25 @@ func TestRules(t *testing.T) {
 	check(t, head+unasked+databases+users, `f.toml:1: fencepost.auth_hba_file: must be set: auth_type is "hba"`)
 }
 
+func TestRulesFromADirectory(t *testing.T) {
+	path := folder(t, map[string]string{
+		"f.toml":    "[fencepost]\nauth_type = \"hba\"\nauth_hba_file = \"hba\"\n" + unasked + databases + users,
+		"hba":       "include_dir .\n",
+		"1.conf":    "local all bob reject\n",
+		"2.conf":    "local all all md5\n",
+		"0.conf.no": "local all all trust\n",
+	})
+	c, err := Load(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for user, want := range map[string]hba.Method{"bob": hba.Reject, "alice": hba.MD5} {
+		if r := c.Rules.Find(hba.Client{User: user, Database: "app"}); r == nil || r.Method != want {
+			t.Errorf("%s meets the rule %+v, want %s", user, r, want)
+		}
+	}
+}
+
 // TestLookups: who looks up users, where; and that a name that is no database is looked up as well.
 func TestLookups(t *testing.T) {
 	c := load(t, "[fencepost]\nauth_user = \"asker\"\n"+unasked+databases+"[databases.own]\nshard = \"main\"\nauth_user = \"other\"\nauth_query = \"x $1\"\nauth_dbname = \"app\"\n"+

@@ -82,6 +82,15 @@ func TestAnotherMembersTextStaysOneLine(t *testing.T) {
 	has(t, fmt.Sprint(d.Consoles, f.Shard, f.Headline, f.Facts, f.Steps), "a [2J b", "!\x1b", "!\n", "!\u202e")
 }
 
+func TestOthersLearnOfARefusedLoginWithoutItsWords(t *testing.T) {
+	t.Parallel()
+	refusal := &survey.Refusal{Code: pgerr.InvalidPassword, Message: "a login trigger says hush", MayQuoteData: true}
+	ill := fleetSeenBy(2, 3, nil)
+	ill.Pools = []*survey.Pool{{Key: app, Spec: &survey.PoolSpec{Shard: "main"},
+		Stall: survey.Stall{Clients: 1, Longest: time.Minute, Why: refusal, LoginError: refusal}}}
+	has(t, string(Summarize(ill).Encode()), "SQLSTATE 28P01", "The server refuses the password", "!hush")
+}
+
 func TestRoutineIsOnlyANotice(t *testing.T) {
 	t.Parallel()
 	s := fleetSeenBy(1, 3, nil)

@@ -363,6 +363,19 @@ func TestSignalTakesTheNameOfAReset(t *testing.T) {
 	}
 }
 
+func TestClosedSignalStatementSignalsNobody(t *testing.T) {
+	t.Parallel()
+	l := NewLab(t, "")
+	target := MustLogin(t, l.Transaction())
+	for _, at := range []Place{l.Direct(), l.Session(), l.Transaction()} {
+		c := MustLogin(t, at)
+		c.Says(t, "1 Z[I]", Parse("s", "SELECT pg_terminate_backend($1)"), Sync)
+		c.Says(t, "3 Z[I]", CloseStatement("s"), Sync)
+		c.Says(t, "E[26000] Z[I]", Bind("", "s", fmt.Sprint(target.PID)), Execute("", 0), Sync)
+		target.Asks(t, "SELECT 1", "1")
+	}
+}
+
 // The server has skipped the second Parse, so the name still stands for the first statement.
 func TestSkippedParseMakesNoSignal(t *testing.T) {
 	t.Parallel()

@@ -3,6 +3,7 @@ package failover
 import (
 	"context"
 	"fmt"
+	"net"
 	"net/url"
 	"os"
 	"os/exec"
@@ -200,6 +201,26 @@ func TestURLWithAWrongPassword(t *testing.T) {
 			t.Errorf("the advice names a setting: %s", advice)
 		}
 	}
+}
+
+func TestURLNamesBothPortsWhenOneIsTaken(t *testing.T) {
+	t.Parallel()
+	server, database := NewDatabase(t, "15")
+	p := layURLPooler(t, t.TempDir(), nil, urlOf(appWithPassword, database, server))
+	taken, err := net.Listen("tcp", p.HTTP)
+	Must(t, err)
+	defer taken.Close()
+
+	ctx, cancel := context.WithTimeout(t.Context(), Patience)
+	defer cancel()
+	serve := exec.CommandContext(ctx, p.argv[0], p.argv[1:]...)
+	serve.Env = p.env
+	out, _ := serve.CombinedOutput()
+	Same(t, "the exit code", serve.ProcessState.ExitCode(), 1)
+	Mentions(t, "the error", string(out), "needs port "+p.port+" for clients", "Choose another pair with --port")
+
+	Must(t, taken.Close())
+	p.start()
 }
 
 func TestURLWithTLSAndAPasswordFile(t *testing.T) {
