@@ -199,6 +199,10 @@ twins: ## 10000 random scripts, directly and through Fencepost (SCRIPTS=n, FIRST
 cover: test-tools test-program ## the statements of the product that the tests run, by package and as a page in out/cover; about 25 minutes
 	@$(BUILD_ENV) scripts/cover.sh $(TESTFLAGS)
 
+.PHONY: mutants
+mutants: test-tools ## one-line changes in the code of the invariants and logins, and those that no test notices (SEED=n, COUNT=50); about 40 minutes
+	@$(BUILD_ENV) $(GO) run ./test/mutants -seed $(or $(SEED),1) -count $(or $(COUNT),50)
+
 .PHONY: fuzz
 fuzz: ## each fuzz target for FUZZTIME (10s), also after one has failed (ONLY=part of a package's or target's name)
 	@$(BUILD_ENV) scripts/fuzz.sh -vet=off -fuzztime $(FUZZTIME)

@@ -1,6 +1,7 @@
 package panics
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -50,18 +51,18 @@ var planted = sync.OnceValues(func() (b build, err error) {
 	defer try.Catch(&err)
 	root := try.Get(filepath.Abs("../..")) // e2e.Main has changed to test/e2e.
 	dir := try.Get(os.MkdirTemp(e2e.WorkDir, "planted-"))
-	replace := map[string]string{}
+	replace := try.Get(outerOverlay())
 	for _, folder := range []string{"actors", "cluster", "cmd", "internal", "supervisor"} {
 		try.To(filepath.WalkDir(filepath.Join(root, folder), func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 				return err
 			}
-			f := instrument(path)
+			f := instrument(path, cmp.Or(replace[path], path))
 			if len(f.insertions) == 0 {
 				return nil
 			}
 			b.sites = append(b.sites, f.sites...)
-			replace[path] = filepath.Join(dir, fmt.Sprint(len(replace), ".go"))
+			replace[path] = filepath.Join(dir, strings.ReplaceAll(strings.TrimPrefix(path, root), "/", "-"))
 			return os.WriteFile(replace[path], f.result(), 0o600)
 		}))
 	}
@@ -72,6 +73,16 @@ var planted = sync.OnceValues(func() (b build, err error) {
 	return b, err
 })
 
+// outerOverlay returns the files that make mutants has replaced. Go takes only one overlay, so ours must include them.
+func outerOverlay() (_ map[string]string, err error) {
+	defer try.Catch(&err)
+	overlay := struct{ Replace map[string]string }{map[string]string{}}
+	if path := os.Getenv("FENCEPOST_E2E_OVERLAY"); path != "" {
+		try.To(json.Unmarshal(try.Get(os.ReadFile(path)), &overlay))
+	}
+	return overlay.Replace, nil
+}
+
 // file is a source file with the text to insert. No insertion has a line break, so stacks keep their line numbers.
 type file struct {
 	*ast.File
@@ -81,8 +92,8 @@ type file struct {
 	sites      []string
 }
 
-func instrument(path string) *file {
-	f := &file{text: try.Get(os.ReadFile(path)), fset: token.NewFileSet(), insertions: map[token.Pos]string{}}
+func instrument(path, readFrom string) *file {
+	f := &file{text: try.Get(os.ReadFile(readFrom)), fset: token.NewFileSet(), insertions: map[token.Pos]string{}}
 	f.File = try.Get(parser.ParseFile(f.fset, path, f.text, 0))
 	for n := range ast.Preorder(f.File) {
 		switch n := n.(type) {
