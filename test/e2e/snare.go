@@ -29,7 +29,12 @@ func (s *Snare) Set(words ...string) (left []string) {
 func (s *Snare) catches(p []byte) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	caught := len(s.words) > 0 && !bytes.Contains(p, []byte(LookMark)) && bytes.Contains(append([]byte("^"), p...), []byte(s.words[0]))
+	if len(s.words) == 0 {
+		return false
+	}
+	// A read of the catalog has many words, so it is caught only by its own mark.
+	isSpared := bytes.Contains(p, []byte(LookMark)) && s.words[0] != LookMark
+	caught := !isSpared && bytes.Contains(append([]byte("^"), p...), []byte(s.words[0]))
 	if caught {
 		s.words = s.words[1:]
 	}

@@ -141,6 +141,18 @@ func TestCatalogWithinConnectionLimits(t *testing.T) {
 	}
 }
 
+// The pool's only connection is lost while the catalog is read on it. Clients get a new one, and the read is repeated.
+func TestCatalogReadLosesItsPooledConnection(t *testing.T) {
+	t.Parallel()
+	l, snare := SnaredLab(t, "")
+	l.Set("max_db_connections = 1")
+	snare.Set(LookMark)
+	c := MustLogin(t, l.Transaction())
+	l.KnowsCatalog(c)
+	Same(t, "snares that have caught nothing", len(snare.Set()), 0)
+	c.Asks(t, "SELECT n FROM t", "1")
+}
+
 func TestIsolationByTextAlone(t *testing.T) {
 	t.Parallel()
 	l := newTenantLab(t, "", `session_isolation = "text"`)
