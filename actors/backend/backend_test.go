@@ -345,6 +345,9 @@ func TestStopWhileHeld(t *testing.T) {
 			if h.lost == nil {
 				t.Error("the holder hears nothing")
 			}
+			if !r.b.Garbled() {
+				t.Error("the holder may replay its request, although a panic may have dropped a part of the answer")
+			}
 		})
 		r.sleep(time.Second)
 		if n := r.server.Open(); n != 0 {

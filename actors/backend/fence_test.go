@@ -51,6 +51,22 @@ func (r *rig) fence(id uint64) *backend.Fenced {
 	return m
 }
 
+// When an address has moved to another server, the election believes the newest connection. So a late answer on an old connection
+// must say how old that is.
+func TestProofHasTheAgeOfItsConnection(t *testing.T) {
+	bubble(t, func(r *rig) {
+		r.target.Identify = true
+		dialled := time.Now()
+		r.open()
+		opened := time.Now()
+		r.sleep(time.Minute)
+		r.fence(1)
+		if p, _ := r.proof(); p.Dialled.Before(dialled) || p.Dialled.After(opened) {
+			t.Errorf("the proof says %v of a connection that was dialled at %v", p.Dialled, dialled)
+		}
+	})
+}
+
 // A backend of a host with a role knows from its login who the server is. One of a host without asks nothing.
 func TestIdentityAtLogin(t *testing.T) {
 	for _, identify := range []bool{true, false} {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"fencepost/actors/shard"
+	"fencepost/internal/auth"
 )
 
 // A reload that spells the hosts in another way keeps the primary. Hosts that the new name lacks go with its first look.
@@ -23,4 +24,22 @@ func TestShardHostsAreRespelt(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Another member can ask this one to try a login. The password may go only to a server that the shard has under that name and port.
+func TestShardHasOnlyItsOwnServers(t *testing.T) {
+	inPlace(t, settings(hostA), func(p *place) {
+		p.zone.set("one.test", "10.0.0.1")
+		p.send(&shard.Configure{Settings: settings("one.test:5432")})
+		p.pass(10 * time.Millisecond)
+		for server, want := range map[auth.Server]bool{
+			{Host: "one.test", Port: "5432"}:   true,
+			{Host: "one.test", Port: "5433"}:   false,
+			{Host: "other.test", Port: "5432"}: false,
+		} {
+			if got := p.shard.Has(server); got != want {
+				t.Errorf("%v: %t", server, got)
+			}
+		}
+	})
 }

@@ -61,6 +61,19 @@ func TestShardWakesByFreshAnswers(t *testing.T) {
 	})
 }
 
+// Nobody will wake a shard that a reload has removed, so the sessions that are left on it must not wait for that.
+func TestRemovedShardHoldsNobody(t *testing.T) {
+	inPlace(t, settings(hostA, hostB, hostC), func(p *place) {
+		rested(p)
+		if err := p.system.Root.StopFuture(p.parent).Wait(); err != nil {
+			t.Fatal(err)
+		}
+		if p.shard.View().Holds(false) {
+			t.Error("requests still wait")
+		}
+	})
+}
+
 func TestShardWakesWithoutAStandby(t *testing.T) {
 	for name, fails := range map[string]func(*place){
 		"silent":  func(p *place) { p.run(time.Second, func() { p.probed(primary(hostA, 1)) }) },

@@ -56,6 +56,30 @@ func state(t *Conversation) string {
 	return s
 }
 
+// A pause does not wait for a connection that only streams WAL. So one that may run SQL must not count as such.
+func TestOnlyStreams(t *testing.T) {
+	for name, c := range map[string]struct {
+		sentAfterTheStart string
+		want              bool
+	}{
+		"feedback":                    {"dd", true},
+		"the end of the stream":       {"dc", true},
+		"a Query":                     {"cQ", false},
+		"a COPY's data after a Query": {"cQd", false},
+	} {
+		var conversation Conversation
+		conversation.Reset()
+		conversation.Sent(wire.MsgQuery)
+		conversation.Received(wire.MsgCopyBothResponse)
+		for _, messageType := range []byte(c.sentAfterTheStart) {
+			conversation.Sent(messageType)
+		}
+		if got := conversation.OnlyStreams(); got != c.want {
+			t.Errorf("after %s: %t", name, got)
+		}
+	}
+}
+
 func TestQueueKeepsOrderAcrossSizes(t *testing.T) {
 	var q queue
 	var want []Message

@@ -148,6 +148,34 @@ func TestPanicInAccept(t *testing.T) {
 	})
 }
 
+// A client that has just been accepted is on its way to its session. Somebody else's panic must not disconnect it.
+func TestPanicSparesAnAcceptedSocket(t *testing.T) {
+	kinds(t, func(t *testing.T, kind Kind) {
+		panics := make(chan any, 1)
+		l := newGroup(t, Options{Kind: kind, Panicked: func(reason any, _ []byte) { panics <- reason }}).Loop(0)
+		listener := try.Get(net.Listen("tcp", "127.0.0.1:0"))
+		accepted := make(chan Socket, 1)
+		accept := func(s Socket) {
+			accepted <- s
+			l.Post(explode)
+		}
+		on(l, func() { try.Get(l.Listen(listener, accept, nil)) })
+		client := try.Get(net.Dial("tcp", listener.Addr().String()))
+		defer client.Close()
+		socket := get(t, accepted)
+		get(t, panics)
+
+		on(l, func() {
+			if conn, err := l.Adopt(socket, &hooks{}, nil); err == nil {
+				conn.Write([]byte("R"))
+			}
+		})
+		if _, err := client.Read(make([]byte, 1)); err != nil {
+			t.Errorf("the client reads: %v", err)
+		}
+	})
+}
+
 const starveEnv = "EVENTLOOP_TEST_STARVE"
 
 // Without a free descriptor accepting rests for AcceptPause, is reported once per rest, does not spin, and goes on when

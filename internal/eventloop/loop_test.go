@@ -160,6 +160,24 @@ func TestNoPostIsAcceptedAndForgotten(t *testing.T) {
 	}
 }
 
+// A loop that is flooded while it stops refuses further posts, and still runs those that it has accepted.
+func TestFloodedLoopRunsWhatItHasAccepted(t *testing.T) {
+	l := idleLoop()
+	ran := false
+	l.Post(func() { ran = true })
+	l.surplus = stopLimit
+	if l.seal() {
+		t.Fatal("ended with work in its queue")
+	}
+	if l.Post(func() {}) {
+		t.Error("accepted a post past the limit")
+	}
+	l.drain()
+	if !ran || !l.seal() {
+		t.Fatal("did not end")
+	}
+}
+
 func TestStopClosesEverything(t *testing.T) {
 	rigs(t, Options{}, func(t *testing.T, r *rig) {
 		_, far := r.connect(&hooks{closed: func(*Conn, error) { t.Error("a callback after the stop") }}, nil)

@@ -4,11 +4,13 @@ import (
 	"fmt"
 	"hash/maphash"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"fencepost/internal/conversation"
 	"fencepost/internal/request"
 	"fencepost/internal/wire"
 	"fencepost/test/kit/script"
@@ -75,6 +77,20 @@ func TestJournalAllocatesNothing(t *testing.T) {
 	p, sent := Policy{MaxBytes: 100, Transactions: true}, encode("SELECT 1")
 	if n := testing.AllocsPerRun(100, func() { j.Reset(); j.Begin(&p, false, false); j.Sent(sent); j.Answered(beginAnswer) }); n != 0 {
 		t.Errorf("%v allocations", n)
+	}
+}
+
+// The client has the answers to the Close messages in front of its request. If a replay sent them again, it would get those twice.
+func TestAnsweredClosesAreNotReplayed(t *testing.T) {
+	closeStatement, _ := (&pgproto3.Close{ObjectType: 'S', Name: "old"}).Encode(nil)
+	read := encode("SELECT 1")
+	var j Journal
+	j.Begin(&Policy{MaxBytes: 100}, false, false)
+	j.Sent(slices.Concat(closeStatement, encode("Sync"), read))
+
+	j.Answered(conversation.Split(nil, wire.AppendReadyForQuery(withoutBody(wire.MsgCloseComplete), wire.TxIdle)))
+	if left, _ := j.Request(); !slices.Equal(left, read) || j.AnswerHasBegun() {
+		t.Errorf("a replay would send %q; the answer has begun: %t", left, j.AnswerHasBegun())
 	}
 }
 

@@ -106,6 +106,26 @@ func TestReadsSequences(t *testing.T) {
 	}
 }
 
+// A Bind with long parameters is routed before all of it has arrived, and lastval() must find the client's value all the same.
+func TestPartialBindReadsSequences(t *testing.T) {
+	prepared := earlier{"reads": "SELECT lastval(), $1", "harmless": "SELECT $1"}
+	for name, c := range map[string]struct {
+		parses    messages
+		statement string
+		want      bool
+	}{
+		"parsed in this request":      {messages{parse("new", "SELECT lastval(), $1")}, "new", true},
+		"prepared earlier":            {nil, "reads", true},
+		"a statement that reads none": {nil, "harmless", false},
+	} {
+		longBind := encode(&pgproto3.Bind{PreparedStatement: c.statement, Parameters: [][]byte{make([]byte, 1000)}})
+		request := NewReader(maphash.MakeSeed()).Read(slices.Concat(encode(c.parses...), longBind[:100]), prepared, nil)
+		if got := request.ReadsSequences(nil); got != c.want {
+			t.Errorf("%s: %t", name, got)
+		}
+	}
+}
+
 func TestKindIsOpaqueUnlessCertain(t *testing.T) {
 	read := messages{parse("", "SELECT 1"), bind("", ""), execute(""), sync}
 	reader := NewReader(maphash.MakeSeed())
@@ -132,6 +152,20 @@ func TestReadAllocatesNothing(t *testing.T) {
 	p := encode(parse("a", "SELECT 1"), parse("", "UPDATE t SET n = 1"), bind("", "a"), execute(""), bind("", ""), execute(""), sync)
 	if n := testing.AllocsPerRun(100, func() { reader.Read(p, nil, nil).Reach(nil) }); n != 0 {
 		t.Errorf("%v allocations", n)
+	}
+}
+
+// A reader lives as long as its event loop, so it must not keep the memory of one client's huge statement.
+func TestOnlyShortTextsKeepTheirMemory(t *testing.T) {
+	var prepared Prepared = earlier{"short": "SELECT 1", "huge": strings.Repeat(" ", 2*maxSpareText)}
+	reader := NewReader(maphash.MakeSeed())
+	short := []byte("short")
+	if n := testing.AllocsPerRun(100, func() { reader.PreparedText(prepared, short) }); n != 0 {
+		t.Errorf("%v allocations for a short text", n)
+	}
+	reader.PreparedText(prepared, []byte("huge"))
+	if kept := cap(reader.textMemory); kept > maxSpareText {
+		t.Errorf("%d bytes are kept", kept)
 	}
 }
 

@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	soakraw "fencepost/soak/raw"
+	"fencepost/soak/rig/poll"
 	. "fencepost/test/e2e"
 )
 
@@ -106,6 +108,25 @@ func TestLastWordsOfAWaitingClient(t *testing.T) {
 		l.Holds(t, RowsSaid, fmt.Sprint(len(ways)+26))
 		l.PoolsAtRest()
 	}
+}
+
+// Fencepost stops relaying rows that nobody reads, but does not cancel their request: its client has said Terminate, and has not given up.
+func TestLastRequestOutlivesItsUnreadRows(t *testing.T) {
+	t.Parallel()
+	l := NewSaidLab(t)
+	release := l.Hold()
+	slowRows := "SELECT pg_sleep(2.5); SELECT repeat('x', 100000)"
+	heldWrite := "INSERT INTO said SELECT 1 FROM pg_advisory_xact_lock_shared(1)"
+	c := MustLogin(t, l.Transaction())
+	// The Parse waits for the answer to DEALLOCATE, so the Terminate behind it is still unread when the rows come.
+	Must(t, c.Send(Query("DEALLOCATE ALL; "+slowRows+"; "+heldWrite), Parse("s", "SELECT 1"), Sync, goodbye))
+	c.Socket.Close()
+
+	l.Eventually(1, "wait_event = 'advisory'")
+	writeWaits := func() bool { return l.Backends("wait_event = 'advisory'") == 1 }
+	Same(t, "the write is not cancelled", poll.Stays(time.Second, writeWaits), true)
+	release()
+	l.Holds(t, RowsSaid, "1")
 }
 
 // node-postgres sends Terminate in place of the startup packet if it is ended while it connects, and dies of any answer.

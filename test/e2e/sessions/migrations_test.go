@@ -52,6 +52,22 @@ func TestWaiterBehindAMigration(t *testing.T) {
 	}
 }
 
+// A trigger counts although its client has left before Fencepost could see the commit's answer.
+func TestMigrationWhoseClientHasLeft(t *testing.T) {
+	t.Parallel()
+	l, a, b := newMigrationLab(t, "1")
+	migration, gate := MustLogin(t, l.Transaction()), MustLogin(t, l.Direct())
+	gate.Does(t, "SELECT pg_advisory_lock(1)")
+	Must(t, migration.Send(Query("BEGIN; "+tenantTrigger+"; COMMIT; SELECT pg_advisory_xact_lock(1)")))
+	l.Eventually(1, "wait_event = 'advisory'")
+	migration.Reset()
+
+	a.Does(t, "INSERT INTO t VALUES (1)")
+	b.Asks(t, "SHOW app.tenant", "1")
+	a.Asks(t, "SHOW app.tenant", "2")
+	gate.Does(t, "SELECT pg_advisory_unlock(1)")
+}
+
 // DDL counts also in a text that is too long to be read.
 func TestLongMigration(t *testing.T) {
 	t.Parallel()
