@@ -90,36 +90,52 @@ type repetition struct {
 	flags []string
 }
 
-// findCauses marks each mutant with which alone the test fails again. A test that also fails without mutants catches none.
+// findCauses divides the group, and then each part with which the test fails again. A mutant is caught when it is such a part alone.
 func (r repetition) findCauses(group []*mutant) error {
-	unchanged, err := r.in.run(nil, r.flags...)
+	failing, err := r.failingParts(group)
 	if err != nil {
 		return err
 	}
-	if !unchanged.ok {
-		logf("%s: %s fails without mutants too", r.in.folder, r.test)
-		return nil
-	}
-	return r.narrow(group)
-}
-
-// narrow divides the group, and then each part with which the test fails.
-func (r repetition) narrow(group []*mutant) error {
-	var runs errgroup.Group
-	partSize := (len(group) + parallelRuns - 1) / parallelRuns
-	for part := range slices.Chunk(group, partSize) {
-		runs.Go(func() error {
-			outcome, err := r.in.run(part, r.flags...)
-			if err != nil || outcome.ok {
-				return err
-			}
-			if len(part) > 1 {
-				return r.narrow(part)
-			}
+	for _, part := range failing {
+		if len(part) == 1 {
 			part[0].caughtBy = fmt.Sprintf("%s %s", r.in.folder, r.test)
 			logf("%s\n%12scaught by %s", part[0], "", part[0].caughtBy)
-			return nil
+		} else if err := r.findCauses(part); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// failingParts repeats the test with each part of the group. One run without mutants goes beside those, and so bears the same load.
+// If that run fails too, the test shows nothing.
+func (r repetition) failingParts(group []*mutant) (failing [][]*mutant, _ error) {
+	const maxParts = parallelRuns - 1
+	parts := slices.Collect(slices.Chunk(group, (len(group)+maxParts-1)/maxParts))
+	outcomes := make([]result, len(parts))
+	var unchanged result
+	var runs errgroup.Group
+	runs.Go(func() (err error) {
+		unchanged, err = r.in.run(nil, r.flags...)
+		return err
+	})
+	for i, part := range parts {
+		runs.Go(func() (err error) {
+			outcomes[i], err = r.in.run(part, r.flags...)
+			return err
 		})
 	}
-	return runs.Wait()
+	if err := runs.Wait(); err != nil {
+		return nil, err
+	}
+	if !unchanged.ok {
+		logf("%s: %s fails without mutants too", r.in.folder, r.test)
+		return nil, nil
+	}
+	for i, part := range parts {
+		if !outcomes[i].ok {
+			failing = append(failing, part)
+		}
+	}
+	return failing, nil
 }

@@ -12,12 +12,18 @@ import (
 	"syscall"
 	"time"
 
+	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/try"
 	"fencepost/test/mutants/active"
 )
 
-// longestSilence ends tests that hang. It is twice as long as a test waits for anything (soak/rig/poll).
-const longestSilence = 90 * time.Second
+// longestSilence is the time without an event after which the package's tests count as hanging.
+func (p *testPackage) longestSilence() time.Duration {
+	if p.folder == "test/twins" || p.folder == "test/hasim" { // One test runs hundreds of scripts or histories.
+		return 10 * time.Minute
+	}
+	return 2 * poll.Patience
+}
 
 // testEvent matches a line in which a test binary reports on a test or subtest. The flag -test.v=test2json marks these lines with ^V.
 var testEvent = regexp.MustCompile(`\x16(?:===|---) (RUN|PAUSE|CONT|PASS|SKIP|FAIL):? +(\S+)`)
@@ -43,7 +49,7 @@ func (p *testPackage) run(mutants []*mutant, flags ...string) (_ result, err err
 
 	// The servers and programs that a test has started end with its process.
 	kill := func() { _ = command.Process.Kill() }
-	silence := time.AfterFunc(longestSilence, func() {
+	silence := time.AfterFunc(p.longestSilence(), func() {
 		kill()
 		output.Close()
 	})
@@ -57,7 +63,7 @@ func (p *testPackage) run(mutants []*mutant, flags ...string) (_ result, err err
 			break
 		}
 		if progress.read(line) {
-			silence.Reset(longestSilence)
+			silence.Reset(p.longestSilence())
 		}
 	}
 	if progress.failed != "" {
