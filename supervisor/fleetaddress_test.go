@@ -1,9 +1,13 @@
 package supervisor
 
 import (
+	"net"
 	"net/netip"
 	"strings"
 	"testing"
+
+	"fencepost/internal/config"
+	"fencepost/soak/rig/try"
 )
 
 func TestDefaultBind(t *testing.T) {
@@ -44,6 +48,23 @@ func TestAddressFacingTheMembers(t *testing.T) {
 		}
 		if got := addressFacing(members, sourceFor); got.String() != want {
 			t.Errorf("members %s: %v; want %s", listed, got, want)
+		}
+	}
+}
+
+// Without bind and advertise, a member tells the others the address from which it reaches join, unless that is a loopback address.
+func TestAdvertisedAddressFollowsJoin(t *testing.T) {
+	t.Parallel()
+	everywhere := netip.MustParseAddrPort("0.0.0.0:7946")
+	for _, network := range try.Get(net.InterfaceAddrs()) {
+		own := netip.MustParsePrefix(network.String()).Addr()
+		if !own.Is4() {
+			continue
+		}
+		entry := netip.AddrPortFrom(own, everywhere.Port())
+		got := fleetAdvertise(&config.Fleet{Join: []string{entry.String()}}, everywhere)
+		if isAdvertised := got == entry; isAdvertised != own.IsGlobalUnicast() {
+			t.Errorf("join %v: the member advertises %v", entry, got)
 		}
 	}
 }

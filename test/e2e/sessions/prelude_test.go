@@ -92,6 +92,34 @@ func TestPreludeFailsForAnother(t *testing.T) {
 	Same(t, "rows", l.Value("SELECT count(*)::text FROM t"), "2")
 }
 
+// With resolve_commits, a query for the receipt and a commit travel behind the write. A prelude that fails skips those too, and
+// the connection serves the next client.
+func TestPreludeFailsBeforeAReceipt(t *testing.T) {
+	t.Parallel()
+	const insert = "INSERT INTO t VALUES (1)"
+	l := NewLab(t, "18", "default_pool_size = 1", "resolve_commits = true")
+	role := l.DB + "_role"
+	l.SQL("CREATE TABLE t (n int)", "GRANT ALL ON t TO PUBLIC", "CREATE ROLE "+role)
+	other := MustLogin(t, l.Transaction())
+	l.KnowsCatalog(other)
+	for i, request := range [][]pgproto3.FrontendMessage{
+		{Query(insert)},
+		{Query(insert + "; " + insert)},
+		{Parse("", insert), Bind("", ""), Execute("", 0), Sync},
+	} {
+		l.SQL("GRANT " + role + " TO " + AnyUser)
+		c := MustLogin(t, l.Transaction())
+		c.Does(t, "SET ROLE "+role)
+		other.Does(t, "UPDATE t SET n = n")
+		l.SQL("REVOKE " + role + " FROM " + AnyUser)
+		process := l.PIDs()
+		got, err := c.Exchange(1, request...)
+		Check(t, fmt.Sprint("request ", i, " of a client whose role is gone"), got, err, "E[42501] EOF")
+		other.Asks(t, "SELECT count(*) FROM t", "0")
+		Same(t, "the pool's server process", l.PIDs(), process)
+	}
+}
+
 // The last client's wish for deferrable transactions does not make the next one wait for a serializable writer.
 func TestPreludeIsNotDeferred(t *testing.T) {
 	t.Parallel()
