@@ -11,6 +11,7 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/internal/conversation"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/role"
 	"fencepost/internal/wire"
 )
 
@@ -154,6 +155,25 @@ func TestPromotionIsRememberedForLaterHolders(t *testing.T) {
 		s := writeOnStandby(r, backend.SeenAsStandby)
 		r.on(func() { r.b.Release(backend.Leftovers{}) })
 		s.answers(server(reportsPromotion))
+		r.on(func() {
+			r.b.Serve(s.holder, writingLease{backend: r.b})
+			r.b.Conversation().Sent(wire.MsgQuery)
+		})
+		s.answers(encoded(completed, atRest))
+		r.sleep(time.Minute)
+		if c := s.result(); !c.lost || len(c.got) > 0 {
+			t.Errorf("the holder has %q, lost: %t", c.got, c.lost)
+		}
+	})
+}
+
+// PostgreSQL 12 and 13 do not report in_hot_standby. There, only its proof shows that a new connection has reached a promoted standby.
+func TestPromotionIsKnownFromTheLogin(t *testing.T) {
+	bubble(t, func(r *rig) {
+		s := standbyScene{r, &lines{proof: &backend.Proof{Identity: role.Identity{BackendPID: 1, InRecovery: false}}}, &collector{}}
+		r.deps.Dialer = s.server
+		r.target.HostState = func() backend.HostState { return backend.SeenAsStandby }
+		r.open()
 		r.on(func() {
 			r.b.Serve(s.holder, writingLease{backend: r.b})
 			r.b.Conversation().Sent(wire.MsgQuery)
