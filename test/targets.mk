@@ -200,7 +200,7 @@ cover: test-tools test-program ## the statements of the product that the tests r
 	@$(BUILD_ENV) scripts/cover.sh $(TESTFLAGS)
 
 .PHONY: mutants
-mutants: test-tools ## one-line changes in the code of the invariants and logins, and those that no test notices (SEED=n, COUNT=50); about 40 minutes
+mutants: test-tools ## one-line changes in the code of the invariants and logins, and those that no test notices (SEED=n, COUNT=50); about 45 minutes
 	@$(BUILD_ENV) $(GO) run ./test/mutants -seed $(or $(SEED),1) -count $(or $(COUNT),50)
 
 .PHONY: fuzz
