@@ -57,24 +57,24 @@ soak-fresh: ## two million reads on standbys that lag and fail over, with a cont
 	$(call servers)
 	$(BUILD_ENV) $(GO) run ./soak/cmd fresh $(SOAKFLAGS)
 
-COUNT = $(GO) run ./soak/bench/count -fencepost '$(FENCEPOST)' -only '$(ONLY)' $(if $(SET),-set '$(SET)')
+RUN_COUNTER = $(GO) run ./soak/bench/count -fencepost '$(FENCEPOST)' -only '$(ONLY)' $(if $(SET),-set '$(SET)')
 
 .PHONY: bench-cost
 bench-cost: ## instructions per transaction; 2 % above the baseline fails (UPDATE=1: a new baseline; ONLY=loads; FENCEPOST=path; SET=setting)
 	$(call servers,18)
 	@scripts/install.sh valgrind
-	$(COUNT) $(if $(UPDATE),-update) cost
+	$(RUN_COUNTER) $(if $(UPDATE),-update) cost
 
 .PHONY: bench-loops
 bench-loops: ## CPU per transaction with one and two event loops, on an idle machine (FENCEPOST=path; SET=setting)
 	$(call servers,18)
-	$(COUNT) loops
+	$(RUN_COUNTER) loops
 
 .PHONY: bench-sharing
 bench-sharing: ## fails if two event loops share a cache line that each transaction writes; several minutes (ONLY=loads; FENCEPOST=path)
 	$(call servers,18)
 	@scripts/install.sh valgrind
-	$(COUNT) sharing
+	$(RUN_COUNTER) sharing
 
 .PHONY: bench-overload
 bench-overload: ## what clients see when slow work fills the pool, beside PgBouncer; a missed aim fails (ONLY=scenes); seven minutes

@@ -56,8 +56,9 @@ func (p *testPackage) try(group []*mutant, flags ...string) error {
 		}
 		if !caught {
 			logf("%s: no single mutant makes %v fail, so that failure does not count", p.folder, outcome.suspects)
-			finished = append(finished, outcome.suspects...)
-			finished = slices.DeleteFunc(finished, func(test string) bool { return test != functionOf(test) })
+			for _, test := range outcome.suspects {
+				finished = append(finished, functionOf(test))
+			}
 		}
 		group = survivors(group)
 	}

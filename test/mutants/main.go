@@ -38,7 +38,10 @@ func run(seed uint64, count int) (err error) {
 	out := try.Get(filepath.Abs(outFolder))
 	try.To(os.RemoveAll(out))
 	overlay := try.Get(writeOverlay(out, mutants))
-	logf("compiling the program with %d mutants of seed %d", count, seed)
+	for _, m := range mutants {
+		fmt.Println(m)
+	}
+	logf("compiling the program with these %d mutants of seed %d", count, seed)
 	program := filepath.Join(out, "fencepost")
 	try.Get(runGo("build", "-overlay", overlay, "-buildvcs=false", "-ldflags=-w", "-o", program, "./cmd/fencepost"))
 	try.To(os.Setenv("FENCEPOST_E2E_PROGRAM", program))

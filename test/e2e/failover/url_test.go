@@ -31,9 +31,9 @@ type urlPooler struct {
 	argv, env  []string
 }
 
-// bareEnvironment has none of libpq's variables. Under make cover, the program complains unless it has GOCOVERDIR.
+// bareEnvironment has none of libpq's variables. It keeps those of make cover and make mutants.
 func bareEnvironment(home string) []string {
-	return []string{"HOME=" + home, "XDG_STATE_HOME=" + home, "GOCOVERDIR=" + os.Getenv("GOCOVERDIR")}
+	return []string{"HOME=" + home, "XDG_STATE_HOME=" + home, "GOCOVERDIR=" + os.Getenv("GOCOVERDIR"), "MUTANTS=" + os.Getenv("MUTANTS")}
 }
 
 // layURLPooler prepares fencepost serve with these arguments, on a free port that has another free one after it.
