@@ -149,21 +149,28 @@ func TestWhichAnswersWaitForElection(t *testing.T) {
 	}
 }
 
+// expectNextAnswerIsDropped lets a new holder send a Query, whose answer shows no write.
+func (s standbyScene) expectNextAnswerIsDropped() {
+	r := s.r
+	r.t.Helper()
+	r.on(func() {
+		r.b.Serve(s.holder, writingLease{backend: r.b})
+		r.b.Conversation().Sent(wire.MsgQuery)
+	})
+	s.answers(encoded(completed, atRest))
+	r.sleep(time.Minute)
+	if c := s.result(); !c.lost || len(c.got) > 0 {
+		r.t.Errorf("the holder has %q, lost: %t", c.got, c.lost)
+	}
+}
+
 // The server reports its promotion once, perhaps to a connection that nobody holds.
 func TestPromotionIsRememberedForLaterHolders(t *testing.T) {
 	bubble(t, func(r *rig) {
 		s := writeOnStandby(r, backend.SeenAsStandby)
 		r.on(func() { r.b.Release(backend.Leftovers{}) })
 		s.answers(server(reportsPromotion))
-		r.on(func() {
-			r.b.Serve(s.holder, writingLease{backend: r.b})
-			r.b.Conversation().Sent(wire.MsgQuery)
-		})
-		s.answers(encoded(completed, atRest))
-		r.sleep(time.Minute)
-		if c := s.result(); !c.lost || len(c.got) > 0 {
-			t.Errorf("the holder has %q, lost: %t", c.got, c.lost)
-		}
+		s.expectNextAnswerIsDropped()
 	})
 }
 
@@ -174,15 +181,7 @@ func TestPromotionIsKnownFromTheLogin(t *testing.T) {
 		r.deps.Dialer = s.server
 		r.target.HostState = func() backend.HostState { return backend.SeenAsStandby }
 		r.open()
-		r.on(func() {
-			r.b.Serve(s.holder, writingLease{backend: r.b})
-			r.b.Conversation().Sent(wire.MsgQuery)
-		})
-		s.answers(encoded(completed, atRest))
-		r.sleep(time.Minute)
-		if c := s.result(); !c.lost || len(c.got) > 0 {
-			t.Errorf("the holder has %q, lost: %t", c.got, c.lost)
-		}
+		s.expectNextAnswerIsDropped()
 	})
 }
 
