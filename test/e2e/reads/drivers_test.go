@@ -2,9 +2,13 @@ package reads
 
 import (
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
+
+	"golang.org/x/sync/errgroup"
 
 	"fencepost/soak/rig/fetch"
 	. "fencepost/test/e2e"
@@ -40,12 +44,13 @@ func TestDriverReads(t *testing.T) {
 var shopReads = regexp.MustCompile(`(?im)LOG:  (statement|execute \S+): select .* from "?shop_`)
 
 // readsOnStandby runs a program directly and through Fencepost. It has so many reads that a standby may serve.
+// Reads stay on the primary for a moment after DDL. So between its DDL and its reads, the program reads the file that GATE names.
 func readsOnStandby(t *testing.T, reads int, command ...string) {
 	g := NewGroup(t, Front{Standbys: 1, Lines: []string{`reads = "fresh"`, `reads_wait = "5s"`, `catalog_interval = "10m"`}})
 	g.SQL("ALTER DATABASE e2e SET log_statement = 'all'")
-	want, err := g.Direct().Command(t, nil, command[0], command[1:]...)
+	want, err := g.Direct().Command(t, []string{"GATE=" + os.DevNull}, command[0], command[1:]...)
 	Must(t, err, Short(want))
-	got, err := g.Transaction().Command(t, nil, command[0], command[1:]...)
+	got, err := runWithCurrentCatalog(t, g, command)
 	Must(t, err, Short(got))
 	if got != want || len(want) < 1000 {
 		t.Errorf("of %d bytes:\n%s", len(want), Difference(want, got))
@@ -57,6 +62,28 @@ func readsOnStandby(t *testing.T, reads int, command ...string) {
 	if len(rows) != 1 || served > reads || served < reads/2 || !onlyAtFirst.MatchString(rows[0]["why_primary"]) {
 		t.Error("reads have stayed on the primary")
 	}
+}
+
+// runWithCurrentCatalog gives the program a named pipe as its GATE, and closes that when Fencepost has read the catalog.
+func runWithCurrentCatalog(t *testing.T, g *Group, command []string) (output string, _ error) {
+	gate := filepath.Join(t.TempDir(), "gate")
+	Must(t, syscall.Mkfifo(gate, 0o600))
+	var program errgroup.Group
+	program.Go(func() (err error) {
+		output, err = g.Transaction().Command(t, []string{"GATE=" + gate}, command[0], command[1:]...)
+		return err
+	})
+
+	var pipe *os.File
+	Await(t, "the program has run its DDL", func() bool {
+		var err error
+		pipe, err = os.OpenFile(gate, os.O_WRONLY|syscall.O_NONBLOCK, 0) // This fails until the pipe has a reader.
+		return err == nil
+	})
+	g.KnowsCatalog(MustLogin(t, g.Transaction(), "user", AppUser))
+	Must(t, pipe.Close())
+	err := program.Wait()
+	return output, err
 }
 
 // onlyAtFirst are the reasons of the first reads behind DDL, and of those that find no connection to the standby open. How many these are

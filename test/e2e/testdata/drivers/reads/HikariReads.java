@@ -1,4 +1,6 @@
 import com.zaxxer.hikari.HikariDataSource;
+import java.io.FileInputStream;
+import java.io.IOException;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.ResultSet;
@@ -52,7 +54,7 @@ public class HikariReads {
         }
     }
 
-    public static void main(String[] args) throws SQLException {
+    public static void main(String[] args) throws IOException, SQLException {
         try (HikariDataSource pool = new HikariDataSource()) {
             pool.setJdbcUrl("jdbc:postgresql://" + System.getenv("PGHOST") + ":" + System.getenv("PGPORT") + "/" + System.getenv("PGDATABASE"));
             pool.setUsername(System.getenv("PGUSER"));
@@ -60,6 +62,7 @@ public class HikariReads {
             pool.setMaximumPoolSize(3);
             try (Connection writer = pool.getConnection(); Statement st = writer.createStatement()) {
                 st.execute("create table shop_item (id serial primary key, name text, version int default 0, price numeric, added timestamptz default '2020-01-01')");
+                new FileInputStream(System.getenv("GATE")).read(); // See readsOnStandby.
                 for (int id = 1; id <= 30; id++) {
                     print(writer, "insert into shop_item (name, price) values (?, ? / 4.0) returning id", 0, "item_" + id, id);
                     try (Connection c = pool.getConnection()) {

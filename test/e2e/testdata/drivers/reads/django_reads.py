@@ -65,6 +65,8 @@ def main() -> None:
     with connection.schema_editor() as editor:
         editor.create_model(Customer)
         editor.create_model(Order)
+    with open(os.environ["GATE"]) as gate:  # See readsOnStandby.
+        gate.read()
     with ThreadPoolExecutor(1) as other:
         for i in range(20):
             customer = Customer.objects.create(name=f"customer_{i}", profile={"tier": i % 3})
