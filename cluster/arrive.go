@@ -7,7 +7,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/cluster/evidence"
-	"fencepost/cluster/roll"
+	"fencepost/cluster/membership"
 )
 
 // received handles a message of another member: records of evidence, or a message to this member alone.
@@ -18,11 +18,11 @@ func (f *fleet) received(ctx actor.Context, now time.Time, msg *received) {
 	if msg.bytes[0] == evidenceMessage {
 		f.counts.packets++
 		f.heardRecords(ctx, now, msg.at, msg.bytes[1:])
-		f.heardAnnex(msg.at, evidence.Annex(msg.bytes[1:]))
+		f.mergeRosterAndOrders(msg.at, evidence.ExtractExtraPayload(msg.bytes[1:]))
 		return
 	}
 	if msg.bytes[0] == noteMessage {
-		f.noteArrived(now, msg.bytes)
+		f.quotaMessageArrived(now, msg.bytes)
 		return
 	}
 	if msg.bytes[0] == summaryMessage {
@@ -55,11 +55,11 @@ func (f *fleet) received(ctx actor.Context, now time.Time, msg *received) {
 	case requestMessage:
 		f.requestArrived(ctx, now, from, l)
 	case answerMessage:
-		f.heardAnnex(now, l.tail)
+		f.mergeRosterAndOrders(now, l.tail)
 		f.answerArrived(from, l)
 	case farewellMessage:
-		f.heardAnnex(now, l.tail)
-		f.farewellArrived(now, from)
+		f.mergeRosterAndOrders(now, l.tail)
+		f.handleMemberLeaving(now, from)
 	}
 }
 
@@ -81,9 +81,9 @@ func (f *fleet) receivedState(ctx actor.Context, now time.Time, msg *receivedSta
 	}
 	f.counts.states++
 	f.heardRecords(ctx, now, msg.at, message)
-	knowsOrders := f.heardAnnex(msg.at, evidence.Annex(message))
+	knowsOrders := f.mergeRosterAndOrders(msg.at, evidence.ExtractExtraPayload(message))
 	if !knowsOrders { // An older version does not strike off its own earlier runs.
-		f.store.withRoll(func(r *roll.Roll) { r.Answered(now, from) })
+		f.store.withRoll(func(r *membership.Roster) { r.RecordDirectAnswer(now, from) })
 	}
 	if flags&statePaused != 0 && !f.ready && !f.awaitsPause {
 		// The operator was told that all members pause. Within the lease the order arrives here, too, or the others resume.
@@ -116,14 +116,14 @@ func (f *fleet) nodeSeen(now time.Time, msg *nodeSeen) {
 	if fresh {
 		f.cfg.Log.Info().Str("member", m.Member).Stringer("addr", msg.node.addr).Stringer("boot", m.Boot).Str("version", m.Version).Msg("fleet: member joined")
 		if f.link != nil { // It may have missed an announcement, or not know this member at all.
-			f.link.introduce(msg.node.addr)
+			f.link.pushMetaTo(msg.node.addr)
 		}
-		f.welcome(now, seen)
-		f.journal.obstacles.overcome(msg.node.addr)
+		f.sendOrdersToNewMember(now, seen)
+		f.journal.obstacles.forgetAddress(msg.node.addr)
 	}
-	f.resolveCollision(seen)
+	f.resolvePeerIDCollision(seen)
 	f.retryEarlyCancels(now)
-	f.compareSettings(seen)
+	f.requestSettingsIfDifferent(seen)
 	f.recount()
 }
 
@@ -150,15 +150,15 @@ func (f *fleet) logGone(m *member) {
 func (f *fleet) pinged(now time.Time, msg *pinged) {
 	if m := f.roster.byName[msg.name]; m != nil {
 		m.heard, m.trip, m.clients, m.servers = now, msg.trip, msg.clients, msg.servers
-		f.store.withRoll(func(r *roll.Roll) { r.Answered(now, m.Boot) })
+		f.store.withRoll(func(r *membership.Roster) { r.RecordDirectAnswer(now, m.Boot) })
 	}
 }
 
 // recount is after every change of the membership.
 func (f *fleet) recount() {
 	f.store.members.Store(int64(max(1, f.roster.alive())))
-	f.noteContacts(time.Now())
-	f.findDifferences()
+	f.recordLiveMembers(time.Now())
+	f.updateSettingsDifferences()
 }
 
 func (f *fleet) attach(msg *Attach) {
@@ -208,7 +208,7 @@ func (f *fleet) farewells() map[node][]byte {
 		return nil
 	}
 	now := time.Now()
-	f.store.withRoll(func(r *roll.Roll) { r.SayGoodbye(now) })
+	f.store.withRoll(func(r *membership.Roster) { r.RecordOwnDeparture(now) })
 	annex := f.store.annex(now)
 	all := make(map[node][]byte)
 	for _, m := range f.roster.others() {

@@ -10,7 +10,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 )
 
-// TestCancelIsWaitedFor until the member it is for has dealt with it, and no longer than CancelWait; one that goes nowhere
+// TestCancelIsWaitedFor until the member it is for has dealt with it, and no longer than CancelAckTimeout; one that goes nowhere
 // is over after earlyCancelWait.
 func TestCancelIsWaitedFor(t *testing.T) {
 	bubble(t, func(t *testing.T) {
@@ -45,7 +45,7 @@ func TestCancelIsWaitedFor(t *testing.T) {
 		}
 		ask(2)
 		<-took // and never says so
-		time.Sleep(CancelWait - time.Second)
+		time.Sleep(CancelAckTimeout - time.Second)
 		if done.Load() != 2 {
 			t.Error("given up too early")
 		}
@@ -85,7 +85,7 @@ func TestCancelsAreRepeated(t *testing.T) {
 			t.Errorf("after the second attempt, %d cancels have arrived and %d are over", arrived.Load(), over.Load())
 		}
 		n.mute(netip.AddrPort{})
-		time.Sleep(CancelWait + time.Second)
+		time.Sleep(CancelAckTimeout + time.Second)
 		if arrived.Load() != all || over.Load() != all {
 			t.Errorf("of %d cancels %d arrived and %d were over", all, arrived.Load(), over.Load())
 		}
@@ -96,7 +96,7 @@ func TestCancelsAreRepeated(t *testing.T) {
 	})
 }
 
-// TestFloodOfCancels: for a member that does not answer, or cannot be reached, no more of them wait than maxCancels; each is
+// TestFloodOfCancels: for a member that does not answer, or cannot be reached, no more of them wait than maxPendingCancelsPerMember; each is
 // over once, and those for other members are not held up.
 func TestFloodOfCancels(t *testing.T) {
 	bubble(t, func(t *testing.T) {
@@ -113,7 +113,7 @@ func TestFloodOfCancels(t *testing.T) {
 			if !reachable {
 				n.split(addrs(proxies[:1]), addrs(proxies[1:2]))
 			}
-			const flood = 4 * maxCancels
+			const flood = 4 * maxPendingCancelsPerMember
 			times := make([]atomic.Int32, flood)
 			over := func() (once, more int) {
 				for i := range times {
@@ -133,18 +133,18 @@ func TestFloodOfCancels(t *testing.T) {
 			var other atomic.Bool
 			proxies[0].send(&CancelFor{PeerID: 3, Key: []byte("key"), Done: func() { other.Store(true) }})
 			time.Sleep(100 * time.Millisecond)
-			if once, _ := over(); once != flood-maxCancels {
+			if once, _ := over(); once != flood-maxPendingCancelsPerMember {
 				t.Errorf("reachable %v: of %d cancels %d wait", reachable, flood, flood-once)
 			}
 			if !other.Load() {
 				t.Errorf("reachable %v: a cancel for another member is held up", reachable)
 			}
-			time.Sleep(CancelWait + time.Second)
+			time.Sleep(CancelAckTimeout + time.Second)
 			if once, more := over(); once != flood || more != 0 {
 				t.Errorf("reachable %v: of %d cancels %d are over, and %d more than once", reachable, flood, once, more)
 			}
 		}
-		if refused := proxies[0].counter("fleet_cancels_total", "refused"); refused != 2*3*maxCancels {
+		if refused := proxies[0].counter("fleet_cancels_total", "refused"); refused != 2*3*maxPendingCancelsPerMember {
 			t.Errorf("%v cancels count as refused", refused)
 		}
 		n.split()

@@ -12,12 +12,12 @@ import (
 	"time"
 
 	"fencepost/cluster/evidence"
-	"fencepost/cluster/roll"
-	"fencepost/cluster/standing"
+	"fencepost/cluster/fleetorders"
+	"fencepost/cluster/membership"
 )
 
 // This simulation runs the product's roll, book of orders and encoding for several hours. A model stands in for memberlist, the
-// console and the clients, so that a seed decides everything. rollcall_test.go has the real actors, in smaller fleets.
+// console and the clients, so that a seed decides everything. rostersync_test.go has the real actors, in smaller fleets.
 
 var churnSeed = flag.Uint64("churn-seed", 1, "seed of TestChurn")
 
@@ -34,8 +34,8 @@ type simMember struct {
 	boot     evidence.Boot
 	name     string
 	addr     netip.AddrPort
-	roll     *roll.Roll
-	book     standing.Book
+	roll     *membership.Roster
+	book     fleetorders.Store
 	isCutOff bool
 	// sponsor is the only member that knows a newcomer until the end of the step.
 	sponsor *simMember
@@ -79,14 +79,14 @@ func (c *churn) console() *simMember {
 }
 
 func (c *churn) tell(from *simMember, to ...*simMember) {
-	state := evidence.AppendAnnex(evidence.Header(), annex{from.roll.Copy(), from.book.All()}.encode(c.now))
-	a, err := decodeAnnex(evidence.Annex(state), c.now)
+	state := evidence.AppendExtraPayload(evidence.Header(), rosterAndOrders{from.roll.Snapshot(), from.book.All()}.encode(c.now))
+	a, err := decodeRosterAndOrders(evidence.ExtractExtraPayload(state), c.now)
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	c.maxEntries, c.maxBytes = max(c.maxEntries, len(a.roll.Entries)), max(c.maxBytes, len(state))
+	c.maxEntries, c.maxBytes = max(c.maxEntries, len(a.roster.Entries)), max(c.maxBytes, len(state))
 	for _, m := range to {
-		m.roll.Merge(c.now, a.roll)
+		m.roll.Merge(c.now, a.roster)
 		if c.fault != noOrdersAtJoin || m.sponsor == nil {
 			m.book.Merge(c.now, a.orders)
 		}
@@ -102,8 +102,8 @@ func (c *churn) join(addr netip.AddrPort) *simMember {
 	c.counts["joins"]++
 	m := &simMember{name: fmt.Sprintf("fencepost-7d9c5b6f4-%05d", c.counts["joins"]), addr: addr}
 	binary.BigEndian.PutUint64(m.boot[:], c.rnd.Uint64())
-	m.roll = roll.New(c.now, m.boot)
-	m.roll.Seen(c.now, m.boot, m.name, m.addr, roll.Unmarked)
+	m.roll = membership.NewRoster(c.now, m.boot)
+	m.roll.RecordAlive(c.now, m.boot, m.name, m.addr, membership.NoLivenessLocks)
 	if len(c.members) > 0 {
 		s := c.pick(c.members)
 		// Who joins a member that is cut off shares its fate: the operator's side cannot know of it.
@@ -136,7 +136,7 @@ func (c *churn) joinOrDepart() {
 		c.counts["crashes"]++
 		c.join(m.addr)
 	default:
-		m.roll.SayGoodbye(c.now)
+		m.roll.RecordOwnDeparture(c.now)
 		c.spread(m)
 	}
 }
@@ -166,16 +166,16 @@ func (c *churn) heal() {
 			m.isCutOff, m.isDismissed = false, false
 			c.meet(m)
 			for _, o := range c.members {
-				o.roll.Answered(c.now, m.boot)
+				o.roll.RecordDirectAnswer(c.now, m.boot)
 			}
 		}
 	}
 	clear(c.excused)
 }
 
-func (c *churn) missing(at *simMember) []roll.Entry {
+func (c *churn) missing(at *simMember) []membership.Entry {
 	contacts := c.contacts(at)
-	return at.roll.Missing(func(b evidence.Boot) bool {
+	return at.roll.MissingMembers(func(b evidence.Boot) bool {
 		return slices.ContainsFunc(contacts, func(m *simMember) bool { return m.boot == b })
 	})
 }
@@ -186,7 +186,7 @@ func (c *churn) dismiss(at *simMember, isCareless bool) {
 		runs := slices.ContainsFunc(c.members, func(m *simMember) bool { return m.boot == e.Boot })
 		if isCareless || !runs && !c.wasCutOff[e.Boot] {
 			c.counts["dismissals"]++
-			at.roll.Leave(c.now, e.Boot)
+			at.roll.RecordDeparture(c.now, e.Boot)
 		}
 	}
 	for _, m := range c.members {
@@ -199,23 +199,23 @@ func (c *churn) pause() {
 	leader := c.console()
 	isLongPartition := c.counts["partitions"]%10 == 0
 	isJoining := c.members[len(c.members)-1].sponsor != nil
-	order := standing.Order{ID: fmt.Sprintf("%026d", c.rnd.Uint64())}
-	asked, digest := c.contacts(leader), leader.roll.Digest()
+	order := fleetorders.Order{ID: fmt.Sprintf("%026d", c.rnd.Uint64())}
+	asked, digest := c.contacts(leader), leader.roll.PresentMembersDigest()
 	for _, m := range asked {
-		m.book.Give(c.now, order)
-		if m.roll.Digest() != digest && c.fault != noRollInAnswers {
+		m.book.AddOrRenew(c.now, order)
+		if m.roll.PresentMembersDigest() != digest && c.fault != noRollInAnswers {
 			c.tell(m, leader)
 		}
 	}
 	c.dismiss(leader, c.rnd.IntN(4) == 0 && !isLongPartition && !isJoining)
-	isWhole := len(c.missing(leader)) == 0 && leader.roll.Unknown(c.size) == 0
+	isWhole := len(c.missing(leader)) == 0 && leader.roll.CountNeverSeenMembers(c.size) == 0
 	if c.fault == countsHeads {
 		isWhole = len(asked) >= c.size/2
 	}
 	if !isWhole {
 		c.counts["refused pauses"]++
 		for _, m := range asked {
-			m.book.Withdraw(c.now, standing.Pause, order.ID)
+			m.book.EndOrder(c.now, fleetorders.Pause, order.ID)
 		}
 		return
 	}
@@ -238,15 +238,15 @@ func (c *churn) resume() {
 	clear(c.excused)
 	id := fmt.Sprintf("%026d", c.rnd.Uint64())
 	for _, m := range c.contacts(c.console()) {
-		m.book.Resume(c.now, "", id)
+		m.book.EndPauses(c.now, "", id)
 	}
 }
 
 // meet has a member and its contacts see each other alive.
 func (c *churn) meet(m *simMember) {
 	for _, o := range c.contacts(m) {
-		m.roll.Seen(c.now, o.boot, o.name, o.addr, roll.Unmarked)
-		o.roll.Seen(c.now, m.boot, m.name, m.addr, roll.Unmarked)
+		m.roll.RecordAlive(c.now, o.boot, o.name, o.addr, membership.NoLivenessLocks)
+		o.roll.RecordAlive(c.now, m.boot, m.name, m.addr, membership.NoLivenessLocks)
 	}
 }
 
@@ -263,19 +263,21 @@ func (c *churn) pass() {
 	}
 	m := c.pick(c.members)
 	other := c.pick(c.contacts(m))
-	m.roll.Expect(c.size)
+	m.roll.MarkCompleteIfSizeReached(c.size)
 	c.tell(m, other)
 	c.tell(other, m)
 	c.now = c.now.Add(churnStep)
 	if c.now.Unix()%300 == 0 {
 		for _, m := range c.members {
 			c.meet(m)
-			m.roll.Expire(c.now)
+			m.roll.DropExpired(c.now)
 		}
 	}
 }
 
-func (c *churn) writes(m *simMember) bool { return len(m.book.Binding(c.now, standing.Pause)) == 0 }
+func (c *churn) writes(m *simMember) bool {
+	return len(m.book.ActiveOrders(c.now, fleetorders.Pause)) == 0
+}
 
 // run returns the first write that passes a complete pause.
 func (c *churn) run(changes int) error {
@@ -328,7 +330,7 @@ func TestChurn(t *testing.T) {
 	}
 	perMember := (liveHeap() - before) / len(c.members)
 	t.Logf("%v; at most %d entries and %d bytes of gossip; %d bytes of memory per member", c.counts, c.maxEntries, c.maxBytes, perMember)
-	if c.maxEntries > 2*c.size+roll.MaxLeft || c.maxBytes > 64<<10 || perMember > 160<<10 {
+	if c.maxEntries > 2*c.size+membership.MaxDepartedEntries || c.maxBytes > 64<<10 || perMember > 160<<10 {
 		t.Error("the roll, the gossip or the memory has outgrown its bound")
 	}
 	for _, what := range []string{"crashes", "refused pauses", "complete pauses", "excused by an operator", "excused by the hour"} {
@@ -338,11 +340,11 @@ func TestChurn(t *testing.T) {
 	}
 	c.resume() // Those who are cut off miss it.
 	c.heal()
-	for range (roll.Patience + 5*time.Minute) / churnStep {
+	for range (membership.EntryTTL + 5*time.Minute) / churnStep {
 		c.pass()
 	}
 	for _, m := range c.members {
-		if entries := len(m.roll.Copy().Entries); entries != len(c.members) || !c.writes(m) {
+		if entries := len(m.roll.Snapshot().Entries); entries != len(c.members) || !c.writes(m) {
 			t.Fatalf("after a quiet hour, %s has %d entries for %d members; it writes: %t", m.name, entries, len(c.members), c.writes(m))
 		}
 	}

@@ -44,14 +44,14 @@ type Config struct {
 	Size     int           // fleet_size; above 1 a member waits for others though Join is empty
 	Fence    bool          // a member that hears less than half of the roll, or no other member, may have to stop granting writes (isolated = "fence")
 
-	ServerLimit int   // fleet_max_server_connections; 0: none
-	Pools       Pools // may be nil if there is never a ServerLimit
+	ServerLimit int        // fleet_max_server_connections; 0: none
+	Pools       LocalPools // may be nil if there is never a ServerLimit
 
 	// HasUnmonitoredHosts is set if a host has the role any. The member has no mark there, so the others never write it off.
 	HasUnmonitoredHosts bool
 
 	// What follows has defaults.
-	Orders    *Orders       // of this process: empty ones
+	Orders    *SharedOrders // of this process: empty ones
 	Boot      evidence.Boot // drawn at random
 	Lookup    func(ctx context.Context, host string) ([]netip.Addr, error)
 	Transport func(*log.Logger) (memberlist.Transport, error) // sockets at Bind; called at every start of the actor
@@ -98,11 +98,11 @@ func (c Config) withDefaults() Config {
 		c.Boot = NewBoot()
 	}
 	if c.Orders == nil {
-		c.Orders = &Orders{}
+		c.Orders = &SharedOrders{}
 	}
 	if c.Lookup == nil {
 		c.Lookup = func(ctx context.Context, host string) ([]netip.Addr, error) {
-			return dns.Default.LookupNetIP(ctx, "ip", host)
+			return dns.DefaultCache.LookupNetIP(ctx, "ip", host)
 		}
 	}
 	if c.Transport == nil {
@@ -173,7 +173,7 @@ func (h *held) Close() error {
 	}
 	over := make(chan struct{})
 	defer close(over)
-	guard.Loop(over, func() { // takes what has arrived, for which Shutdown would wait; ends with it
+	guard.GoRestartOnPanic(over, func() { // takes what has arrived, for which Shutdown would wait; ends with it
 		for {
 			select {
 			case c := <-t.StreamCh():

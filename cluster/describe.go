@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"fencepost/cluster/drift"
+	"fencepost/cluster/configdrift"
 	"fencepost/cluster/evidence"
-	"fencepost/cluster/roll"
+	"fencepost/cluster/membership"
 	"fencepost/internal/guard"
 	"fencepost/internal/metrics"
 	"fencepost/internal/role"
@@ -29,12 +29,12 @@ type Description struct {
 	Evidence []EvidenceRow
 	Problems []ProblemRow
 	// Differences are shared, and must not be changed.
-	Differences []drift.Difference
-	Obstacles   []Obstacle
+	Differences []configdrift.Difference
+	Obstacles   []JoinFailure
 	// Twins has a sentence for each name or peer_id that several members use.
 	Twins []string
 	// Crashes are those that this member has witnessed, the oldest first.
-	Crashes []Crash
+	Crashes []MemberCrash
 	// JoinsByName says that join has a DNS name.
 	JoinsByName bool
 }
@@ -98,9 +98,9 @@ func (f *fleet) onRoll(now time.Time) []*member {
 	for _, m := range all {
 		isListed[m.Boot], hasName[m.Member] = true, true
 	}
-	var entries []roll.Entry
-	f.store.withRoll(func(r *roll.Roll) { entries = r.Copy().Entries })
-	slices.SortStableFunc(entries, func(a, b roll.Entry) int { return b.At.Compare(a.At) })
+	var entries []membership.Entry
+	f.store.withRoll(func(r *membership.Roster) { entries = r.Snapshot().Entries })
+	slices.SortStableFunc(entries, func(a, b membership.Entry) int { return b.UpdatedAt.Compare(a.UpdatedAt) })
 	for _, e := range entries {
 		if isListed[e.Boot] || e.HasLeft() && hasName[e.Name] {
 			continue
@@ -108,21 +108,21 @@ func (f *fleet) onRoll(now time.Time) []*member {
 		hasName[e.Name] = true
 		all = append(all, f.outOfContact(now, e))
 	}
-	all = slices.DeleteFunc(all, func(m *member) bool { return isListed[m.Boot] && f.roster.hasEndedUnnoticed(m) })
+	all = slices.DeleteFunc(all, func(m *member) bool { return isListed[m.Boot] && f.roster.wasSilentlyReplaced(m) })
 	slices.SortFunc(all, compareMembers)
 	return all
 }
 
 // outOfContact describes an entry of the roll, with what this member remembers of it.
-func (f *fleet) outOfContact(now time.Time, e roll.Entry) *member {
-	m := member{meta: meta{Boot: e.Boot, Member: e.Name}, node: node{addr: e.Addr}, heard: e.At}
+func (f *fleet) outOfContact(now time.Time, e membership.Entry) *member {
+	m := member{meta: meta{Boot: e.Boot, Member: e.Name}, node: node{addr: e.Addr}, heard: e.UpdatedAt}
 	known := f.roster.byBoot[e.Boot]
 	if known != nil {
 		m = *known
 	}
 	// A goodbye comes by a stream, which memberlist's own word of the departure can overtake.
 	awaitsGoodbye := m.Draining && now.Sub(m.since) < leaveTimeout
-	m.since = e.At
+	m.since = e.UpdatedAt
 	switch {
 	case e.HasLeft():
 		m.state = Left
@@ -154,7 +154,7 @@ func (f *fleet) memberRows(now time.Time) []MemberRow {
 		rows = append(rows, r)
 	}
 	if f.cfg.ServerLimit > 0 {
-		loads := f.cfg.Pools.Loads()
+		loads := f.cfg.Pools.LoadByServer()
 		for i, m := range all {
 			rows[i].Shares = f.shareRows(m, loads)
 		}
@@ -166,15 +166,15 @@ func (f *fleet) describe(now time.Time) *Description {
 	d := &Description{
 		Name: f.cfg.Name, Ready: f.ready, Joined: f.joined, Open: f.link != nil, Size: f.cfg.Size, Alive: f.roster.alive(),
 		Keys: len(f.keys.GetKeys()), Members: f.memberRows(now), Problems: f.journal.rows(),
-		Differences: f.differences, Obstacles: f.journal.obstacles.current(now), Twins: f.roster.twins(now),
+		Differences: f.differences, Obstacles: f.journal.obstacles.listRepeated(now), Twins: f.roster.twins(now),
 		Crashes: f.roster.crashes(), JoinsByName: f.cfg.joinsByName(),
 	}
 	for _, m := range f.roster.others() {
-		if f.roster.hasEndedUnnoticed(m) {
+		if f.roster.wasSilentlyReplaced(m) {
 			d.Alive--
 		}
 	}
-	_, d.Unknown = f.absent()
+	_, d.Unknown = f.missingMembers()
 	var all []evidence.Record
 	f.store.locked(func(t *evidence.Table) { all = t.All(); d.Records, _ = t.Len() })
 	rows := make(map[evidence.Key]*EvidenceRow)
@@ -236,7 +236,7 @@ func (f *fleet) families() []metrics.Family {
 		return family
 	}
 	states := map[State]int{}
-	_, unknown := f.absent()
+	_, unknown := f.missingMembers()
 	for _, m := range f.onRoll(time.Now()) {
 		states[m.state]++
 	}
@@ -249,7 +249,7 @@ func (f *fleet) families() []metrics.Family {
 		health = f.link.list.GetHealthScore()
 	}
 	var records, queued int
-	guard.Locked(&f.store.mu, func() {
+	guard.WithLock(&f.store.mu, func() {
 		records, _ = f.store.table.Len()
 		queued = f.store.queue.len()
 	})
@@ -257,13 +257,13 @@ func (f *fleet) families() []metrics.Family {
 	if f.ready {
 		ready = 1
 	}
-	refused := slices.DeleteFunc(f.journal.obstacles.current(time.Now()), func(o Obstacle) bool { return !o.IsOfMember() })
-	demand, share := f.shareFamilies()
+	refused := slices.DeleteFunc(f.journal.obstacles.listRepeated(time.Now()), func(o JoinFailure) bool { return !o.PeerIsInSomeFleet() })
+	demand, share := f.quotaFamilies()
 	return []metrics.Family{
 		demand,
 		share,
 		members,
-		f.differencesFamily(),
+		f.settingsDriftFamily(),
 		one("fleet_refused_peers", "Processes that keep trying to join this fleet, or that this member tries to join, with another secret_key or fleet name.", metrics.Gauge, float64(len(refused))),
 		one("fleet_missing_members", "Members that do not answer and may still be writing.", metrics.Gauge, float64(states[Dead]+unknown)),
 		one("fleet_size", "Members that a starting process expects (fleet_size).", metrics.Gauge, float64(f.cfg.Size)),

@@ -5,7 +5,7 @@
 //	metadata     whether a member is stopping, and the like: by gossip, and in a push/pull with each member when it changes or they meet
 //	evidence     packages evidence's records: at once and directly to every member, by gossip, and in every push/pull
 //	the annex    the roll and the standing orders: in every push/pull and goodbye, and in answers to a member with another roll
-//	notes        package quota's demands and claims: directly to each member that has fleet_max_server_connections
+//	notes        package connquota's demands and claims: directly to each member that has fleet_max_server_connections
 //	summaries    what each member finds wrong with itself: directly to each member that reads them
 //	cancels      to the member whose peer_id is in the key
 //	operations   requests to every member with one answer each: PAUSE, RESUME, ..., SWITCHOVER

@@ -9,12 +9,12 @@ import (
 	"github.com/hashicorp/memberlist"
 	"github.com/rs/zerolog"
 
-	"fencepost/actors/strategy"
-	"fencepost/cluster/drift"
+	"fencepost/cluster/configdrift"
+	"fencepost/cluster/connquota"
 	"fencepost/cluster/evidence"
-	"fencepost/cluster/quota"
-	"fencepost/cluster/roll"
+	"fencepost/cluster/membership"
 	"fencepost/internal/guard"
+	"fencepost/internal/supervision"
 )
 
 // Props spawns the fleet's actor, on the ordinary dispatcher; one actor per Props. The settings must pass Check.
@@ -24,13 +24,13 @@ func Props(c Config) *actor.Props {
 	shared := &durable{
 		store: newStore(cfg.Boot, cfg.Orders), subscribers: make(map[string][]*subscriber), names: make(map[evidence.Shard]string),
 		journal: newJournal(cfg.Log), keys: keys, roster: newRoster(cfg.TwinAfter), arriving: make(map[evidence.Boot]time.Time),
-		ledger: quota.New(time.Now(), cfg.Boot),
+		ledger: connquota.NewAllocator(time.Now(), cfg.Boot),
 	}
 	setKeys(keys, cfg.Keys)
-	return strategy.Props(func() actor.Actor {
+	return supervision.PropsWithBackoff(func() actor.Actor {
 		own := cfg
 		return &fleet{cfg: &own, durable: shared, requests: make(map[uint64]*request), served: make(map[uint64]*servedRequest)}
-	}, strategy.WithDeepStack())
+	}, supervision.WithDeepStack())
 }
 
 // durable is what a restarted actor finds again. The actor alone uses it, but for what says otherwise.
@@ -38,7 +38,7 @@ type durable struct {
 	store         *store
 	journal       *journal
 	roster        *roster
-	arriving      map[evidence.Boot]time.Time // until when; see arrivalTime
+	arriving      map[evidence.Boot]time.Time // until when; see newMemberGrace
 	keys          *memberlist.Keyring
 	subscribers   map[string][]*subscriber // by shard
 	names         map[evidence.Shard]string
@@ -46,8 +46,8 @@ type durable struct {
 	meta          meta
 	settings      map[string]string
 	alike         map[string]string
-	settingsPages map[string][][]string // See paginate.
-	differences   []drift.Difference
+	settingsPages map[string][][]string // See paginateSettingsRows.
+	differences   []configdrift.Difference
 	ready         bool
 	joined        bool
 	counts        counts
@@ -58,10 +58,10 @@ type durable struct {
 	configured    *Configure
 	requestID     uint64
 
-	search   roll.Search
+	search   membership.CrashDetector
 	lookedAt time.Time // when the shards were last asked for the marks
 
-	ledger          *quota.Ledger
+	ledger          *connquota.Allocator
 	shareGeneration uint64
 	summaryEdition  uint64
 }
@@ -108,7 +108,7 @@ func (f *fleet) Receive(ctx actor.Context) {
 	case *tick:
 		f.tick(ctx, now, msg)
 	case *shareTick:
-		f.shareTick(now, msg)
+		f.handleQuotaTick(now, msg)
 	case *opened:
 		f.opened(now, msg)
 	case *received:
@@ -153,25 +153,25 @@ func (f *fleet) receiveOthers(ctx actor.Context, now time.Time) {
 	case *ForgetOrdered:
 		f.forgetOrdered(now, msg)
 	case *SetMarking:
-		f.setMarking(msg)
+		f.setLivenessLockState(msg)
 	case *MarksSeen:
-		f.marksSeen(now, msg.Look)
+		f.applyLivenessLockScan(now, msg.Look)
 	case *CancelFor:
-		f.cancelFor(now, msg)
+		f.forwardCancel(now, msg)
 	case *Operate:
 		f.operate(ctx, now, msg)
 	case *OperationDone:
 		f.operationDone(now, msg)
 	case *Dismiss:
-		f.dismiss(now, msg.Member)
+		f.dismissMember(now, msg.Member)
 	case *SpreadOrders:
-		f.sendAnnex(f.store.orders.Encode(), f.roster.others()...)
+		f.sendRosterAndOrders(f.store.orders.Encode(), f.roster.others()...)
 	case *Attach:
 		f.attach(msg)
 	case *SetDraining:
 		f.meta.Draining = msg.Draining
-		f.announce()
-		f.findDifferences()
+		f.announceMetaIfChanged()
+		f.updateSettingsDifferences()
 	case *PublishSummary:
 		f.publishSummary(msg.Text)
 	case *SetLoad:
@@ -193,8 +193,8 @@ func (f *fleet) receiveOthers(ctx actor.Context, now time.Time) {
 	}
 }
 
-// WhileDown implements strategy.Responder.
-func (f *fleet) WhileDown(ctx actor.Context) (keep bool) {
+// ReceiveWhileDown implements supervision.DowntimeResponder.
+func (f *fleet) ReceiveWhileDown(ctx actor.Context) (keep bool) {
 	switch msg := ctx.Message().(type) {
 	case *Describe, *Scrape, *SetLoad:
 		f.receiveOthers(ctx, time.Now())
@@ -212,8 +212,8 @@ func (f *fleet) WhileDown(ctx actor.Context) (keep bool) {
 	return false
 }
 
-// ownerOf is strategy.Owner for the actor that send reaches. The actor is restarted with a new link.
-func ownerOf(send func(any)) guard.Owner {
+// ownerOf is supervision.PanicForwarder for the actor that send reaches. The actor is restarted with a new link.
+func ownerOf(send func(any)) guard.PanicHandler {
 	return func(p *guard.Panic) { send(p) }
 }
 
@@ -235,7 +235,7 @@ func (f *fleet) started(ctx actor.Context, now time.Time) {
 		f.waitUntil = now.Add(f.cfg.JoinWait)
 	}
 	f.configure(now)
-	f.announceMarking()
+	f.announceLivenessLockState()
 	f.storeMeta()
 	for _, m := range f.roster.others() { // of before a restart: those who are still there will be seen again
 		f.roster.gone(now, m.node.name)
@@ -323,9 +323,9 @@ func (f *fleet) tick(ctx actor.Context, now time.Time, msg *tick) {
 	f.retryEarlyCancels(now)
 	f.store.locked(func(t *evidence.Table) { t.Expire(now) })
 	f.roster.expire(now)
-	f.announceMarking() // A reload may have changed the shards.
-	f.tickRoll(now)
-	f.lookForMarks(ctx, now)
+	f.announceLivenessLockState() // A reload may have changed the shards.
+	f.maintainRoster(now)
+	f.requestLivenessLockScans(ctx, now)
 	members := f.membership()
 	for _, subs := range f.subscribers {
 		for _, s := range subs {
@@ -333,9 +333,9 @@ func (f *fleet) tick(ctx actor.Context, now time.Time, msg *tick) {
 		}
 	}
 	for _, m := range f.roster.others() {
-		f.compareSettings(m)
+		f.requestSettingsIfDifferent(m)
 	}
-	f.noteRollout(now)
+	f.extendRolloutGrace(now)
 	for _, problem := range f.roster.twins(now) {
 		f.journal.note(zerolog.ErrorLevel, problem, "")
 	}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"fencepost/cluster/roll"
+	"fencepost/cluster/membership"
 
 	"github.com/asynkron/protoactor-go/actor"
 )
@@ -43,7 +43,7 @@ func (f *fleet) joinAgain(now time.Time) {
 	}
 	alive := f.roster.reached()
 	var dead []netip.AddrPort
-	for _, m := range f.unheard() {
+	for _, m := range f.silentMembers() {
 		dead = append(dead, m.node.addr)
 	}
 	if now.Before(f.rounds.lookup) {
@@ -86,7 +86,7 @@ func (f *fleet) joinedRound(ctx actor.Context, now time.Time, msg *joined) {
 		}
 	}
 	for _, name := range msg.unresolved {
-		f.journal.obstacles.note(now, Obstacle{Cause: NoAddress, Peer: name})
+		f.journal.obstacles.record(now, JoinFailure{Cause: CauseUnresolvedName, Peer: name})
 	}
 	if f.heard {
 		f.joined = true
@@ -100,7 +100,7 @@ func (f *fleet) becomeReady(ctx actor.Context, now time.Time) {
 	if !f.ready && (!f.awaitsPause && (f.joined || f.cfg.alone(f.expected)) || !now.Before(f.waitUntil)) {
 		f.ready = true
 		f.store.ready.Store(true)
-		f.store.orders.setCurrent()
+		f.store.orders.markSynced()
 		f.cfg.Log.Info().Bool("joined", f.joined).Int("members", f.roster.alive()).Msg("fleet: ready")
 	}
 	if !f.ready {
@@ -144,9 +144,9 @@ func (f *fleet) expect(now time.Time, members []netip.AddrPort) {
 
 // sendMembers tells a shard where the other members are, and how many there have to be, if that is new to it.
 func (s *subscriber) sendMembers(ctx actor.Context, m Members) {
-	isSameRun := func(a, b roll.Entry) bool {
-		wasKept := a.At.Sub(b.At).Abs() > time.Minute // The time jitters with each merge, and jumps with roll.Keep.
-		return a.Boot == b.Boot && a.Changes == b.Changes && a.Marking == b.Marking && !wasKept
+	isSameRun := func(a, b membership.Entry) bool {
+		wasKept := a.UpdatedAt.Sub(b.UpdatedAt).Abs() > time.Minute // The time jitters with each merge, and jumps with membership.PostponeExpiry.
+		return a.Boot == b.Boot && a.PresenceChanges == b.PresenceChanges && a.LockUse == b.LockUse && !wasKept
 	}
 	if m.Quorum != s.members.Quorum || !slices.Equal(s.members.Addrs, m.Addrs) || !slices.EqualFunc(s.members.Missing, m.Missing, isSameRun) {
 		s.members = m
@@ -155,8 +155,8 @@ func (s *subscriber) sendMembers(ctx actor.Context, m Members) {
 }
 
 func (f *fleet) membership() Members {
-	missing, _ := f.absent()
-	writtenOff := slices.DeleteFunc(f.sought(), func(e roll.Entry) bool { return !e.HasLeft() })
+	missing, _ := f.missingMembers()
+	writtenOff := slices.DeleteFunc(f.runsToCheckByLock(), func(e membership.Entry) bool { return !e.HasLeft() })
 	return Members{Addrs: f.roster.reached(), Quorum: f.quorum(), Missing: append(missing, writtenOff...)}
 }
 

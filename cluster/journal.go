@@ -11,7 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/internal/guard"
-	"fencepost/internal/seldom"
+	"fencepost/internal/loglimit"
 )
 
 // journal logs what goes wrong, each problem at once and then at most once a minute with its count, and remembers it for
@@ -19,7 +19,7 @@ import (
 type journal struct {
 	log       zerolog.Logger
 	now       func() time.Time
-	obstacles obstacles
+	obstacles recentJoinFailures
 
 	mu       sync.Mutex          // guards what follows; nothing but the log is called while it is held
 	problems map[string]*problem // by their name in the log
@@ -27,7 +27,7 @@ type journal struct {
 
 type problem struct {
 	ProblemRow
-	line seldom.Line
+	line loglimit.Limiter
 }
 
 func (p *problem) hasExpired(now time.Time) bool { return now.Sub(p.Last) > problemLasts }
@@ -49,7 +49,7 @@ const (
 )
 
 func newJournal(log zerolog.Logger) *journal {
-	return &journal{log: log, now: time.Now, problems: make(map[string]*problem), obstacles: obstacles{seen: map[Obstacle]sighting{}}}
+	return &journal{log: log, now: time.Now, problems: make(map[string]*problem), obstacles: recentJoinFailures{seen: map[JoinFailure]joinFailureOccurrence{}}}
 }
 
 // note notes a problem. what is always the same text for the same problem.
@@ -75,7 +75,7 @@ func (j *journal) noteAs(level zerolog.Level, what, detail, sentence, shownDetai
 	p.Count++
 	p.Last = now
 	p.Detail = shownDetail[:min(len(shownDetail), maxDetail)]
-	count, due := p.line.Due(now)
+	count, due := p.line.ShouldLog(now)
 	if !due {
 		return
 	}
@@ -137,7 +137,7 @@ var (
 
 // Write takes a line of memberlist's log. Its errors are the network's, and others' mistakes: worth a warning.
 func (j *journal) Write(b []byte) (int, error) {
-	guard.Contain(func() { j.noteLine(b) })
+	guard.LogPanicAndContinue(func() { j.noteLine(b) })
 	return len(b), nil
 }
 
@@ -150,12 +150,12 @@ func (j *journal) noteLine(b []byte) {
 			level = zerolog.DebugLevel
 		}
 	}
-	j.obstacles.noteLine(j.now(), line)
+	j.obstacles.recordLogLine(j.now(), line)
 	if level == zerolog.DebugLevel {
 		j.log.Debug().Str("detail", line[:min(len(line), maxDetail)]).Msg("memberlist")
 		return
 	}
 	what := variable.ReplaceAllString(line, "…")
-	sentence, from := inPlainWords(line)
+	sentence, from := explainMemberlistLogLine(line)
 	j.noteAs(level, what[:min(len(what), 120)], line, sentence, from)
 }

@@ -92,7 +92,7 @@ func open(cfg *Config, s *store, keys *memberlist.Keyring, logs io.Writer, send 
 	l.work.Add(1)
 	guard.Go(guard.LogOnly, func() {
 		defer l.work.Done()
-		guard.Repeat(transport.over, func() { transport.pass(l.joinSender) })
+		guard.RunRestartOnPanic(transport.over, func() { transport.pass(l.joinSender) })
 	})
 	return l, nil
 }
@@ -215,7 +215,7 @@ func (l *link) sendOnStream(node *memberlist.Node, message []byte, streams chan 
 	return l.list.SendReliable(node, message)
 }
 
-// lookupPatience is how long a round waits for a lookup, unless JoinWait is longer. A slower one goes on in dns.Default, for the next round.
+// lookupPatience is how long a round waits for a lookup, unless JoinWait is longer. A slower one goes on in dns.DefaultCache, for the next round.
 const lookupPatience = 5 * time.Second
 
 // join looks the names up and talks to every address that is not known to be alive; it answers with joined. No address waits for the
@@ -323,7 +323,7 @@ const gossipWait = 5 * gossipInterval / 2
 
 // leave says goodbye to the members given and ends the link. It blocks for at most three times leaveTimeout.
 func (l *link) leave(farewells map[node][]byte) error {
-	err := guard.Call(func() error { // The address must be freed in any case.
+	err := guard.PanicToError(func() error { // The address must be freed in any case.
 		err := l.sayGoodbye(farewells)
 		// Leave times out if its message is lost, or if the others leave too. That does no harm after the goodbyes.
 		_ = l.list.Leave(gossipWait)

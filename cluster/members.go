@@ -50,9 +50,9 @@ type member struct {
 	messages window        // of it that arrived
 	streams  chan struct{} // one token for each message to it that is being written
 	cancels  int           // for it that it has not dealt with yet
-	summary  heardSummary
+	summary  summaryAssembler
 	alike    map[string]string // its SetSettings.Alike, as far as they are known
-	asked    digests           // of the settings that it was asked about last
+	asked    settingsDigests   // of the settings that it was asked about last
 	differs  []string          // settings in which it differs
 
 	absences     []time.Time // when it has lately fallen silent
@@ -75,7 +75,7 @@ type roster struct {
 	twin   time.Duration // how long two of one name may be alive
 	// vacancies counts the members that have fallen silent, less those that have joined or returned since.
 	vacancies int
-	restarts  []restart // the oldest first
+	restarts  []memberRestart // the oldest first
 }
 
 func newRoster(twin time.Duration) *roster {
@@ -90,7 +90,7 @@ func (r *roster) seen(now time.Time, n node, m meta) (_ *member, fresh bool) {
 		old = nil
 	}
 	if old == nil {
-		r.noteRestart(now, m.Member)
+		r.recordRestart(now, m.Member)
 		old = &member{state: Dead, arrived: now, streams: make(chan struct{}, messagesAtOnce)}
 		r.byName[n.name] = old
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/cluster/evidence"
-	"fencepost/cluster/roll"
+	"fencepost/cluster/membership"
 	"fencepost/internal/metrics"
 	"fencepost/internal/role"
 )
@@ -25,7 +25,7 @@ type (
 		Generation uint64
 		Claims     []evidence.Record
 		Members    []netip.AddrPort
-		Missing    []roll.Entry // as of the last Members before the restart
+		Missing    []membership.Entry // as of the last Members before the restart
 	}
 	// Publish tells the others what a look at a host showed. Send every one: a changed result goes out at once, the
 	// rest now and then. Observer and Seq are set here. Nothing answers.
@@ -34,7 +34,7 @@ type (
 		Observation role.Observation
 		Seat        uint64 // of the host, if it is the shard's primary here: see evidence.Seat
 		Idle        bool   // see evidence.Record
-		Opinion     role.Opinion
+		Opinion     role.SendingMemberConclusions
 	}
 	// PublishNotice tells the others what a source of this process has just said of a host. They get it as a PeerObserved.
 	PublishNotice struct {
@@ -57,7 +57,7 @@ type (
 		LacksMark bool
 	}
 	// MarksSeen answers LookForMarks, once for each server that could be queried.
-	MarksSeen struct{ Look roll.Look }
+	MarksSeen struct{ Look membership.LockScan }
 )
 
 // ForgetOrdered is a FORGET: to the fleet from the shard where it was given, and from the fleet to subscribers.
@@ -89,7 +89,7 @@ type (
 		Addrs  []netip.AddrPort
 		Quorum int
 		// Missing are for the state file, because all members that know of them may restart at once. Those that were written off follow.
-		Missing []roll.Entry
+		Missing []membership.Entry
 	}
 	// LookForMarks asks a shard for MarksSeen. It is repeated for as long as a member is sought.
 	LookForMarks struct{}
@@ -113,7 +113,7 @@ type (
 		Key    []byte
 		// Done is called, at least once and from any goroutine, when it has been dealt with by the member it is for: when
 		// nothing more will be sent on its behalf. In what is sent to the fleet it may be nil; it is called there, too, when
-		// the cancel is dropped, or no answer comes within CancelWait. It does not block.
+		// the cancel is dropped, or no answer comes within CancelAckTimeout. It does not block.
 		Done func()
 		// Answer carries a reply, and is called before Done. The fleet calls it for each member that it has tried, with nothing if that
 		// member has not replied, as versions up to 0.4.0 never do. In what is sent to the fleet it may be nil.
@@ -168,13 +168,13 @@ type (
 	SetLoad struct{ Clients, Servers uint32 }
 	// SetSettings gives the settings that members should have in common, as text by key; no secrets.
 	SetSettings struct {
-		// Alike are the settings that package drift compares.
+		// Alike are the settings that package configdrift compares.
 		Alike map[string]string
 		// Settings are those that versions 0.4 and 0.5 expect beside them.
 		Settings map[string]string
 	}
-	// PublishSummary sends this member's findings to the members that read them. Text has 1 to MaxSummary bytes. It may be lost, and
-	// expires after SummaryLasts, so the sender repeats it. Nothing answers.
+	// PublishSummary sends this member's findings to the members that read them. Text has 1 to MaxSummaryBytes bytes. It may be lost, and
+	// expires after SummaryTTL, so the sender repeats it. Nothing answers.
 	PublishSummary struct{ Text []byte }
 	// Configure replaces what a reload may change.
 	Configure struct {

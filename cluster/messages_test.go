@@ -261,7 +261,7 @@ func TestGarbageAndFloods(t *testing.T) {
 			t.Errorf("%d lines of log", lines)
 		}
 		// With the right key: a member that floods.
-		link := &link{store: newStore(proxies[1].cfg.Boot, &Orders{}), send: func(any) {}}
+		link := &link{store: newStore(proxies[1].cfg.Boot, &SharedOrders{}), send: func(any) {}}
 		for i := range 3 * maxWaiting {
 			(*callbacks)(link).NotifyMsg([]byte{evidenceMessage, byte(i)})
 		}
@@ -312,12 +312,12 @@ func TestStrangers(t *testing.T) {
 				if a, b := proxies[0].describe(), proxies[2].describe(); a.Alive != 2 || b.Alive != 1 || len(a.Problems) == 0 {
 					t.Errorf("%d and %d members, problems %v", a.Alive, b.Alive, a.Problems)
 				}
-				causes := map[int]ObstacleCause{0: OtherKey, 2: OtherKey}
+				causes := map[int]JoinFailureCause{0: CauseSecretKeyMismatch, 2: CauseSecretKeyMismatch}
 				if name == "another name" {
-					causes = map[int]ObstacleCause{0: OtherName, 2: NotOurs}
+					causes = map[int]JoinFailureCause{0: CauseFleetNameMismatch, 2: CauseNotAMember}
 				}
 				for i, cause := range causes {
-					if got := proxies[i].describe().Obstacles; !slices.ContainsFunc(got, func(o Obstacle) bool { return o.Cause == cause }) {
+					if got := proxies[i].describe().Obstacles; !slices.ContainsFunc(got, func(o JoinFailure) bool { return o.Cause == cause }) {
 						t.Errorf("m%d has the obstacles %v, want %q", i, got, cause)
 					}
 				}

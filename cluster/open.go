@@ -68,8 +68,8 @@ func (f *fleet) opened(now time.Time, msg *opened) {
 		f.cfg.Log.Info().Str("fleet", f.cfg.Name).Str("member", f.cfg.Member).Stringer("addr", l.self).
 			Stringer("boot", f.cfg.Boot).Int("keys", len(f.keys.GetKeys())).Msg("fleet: open")
 		f.rounds.next = now
-		if l.outdated() { // it changed while the address was being bound
-			l.announce(f.roster.reached())
+		if l.hasMetaChangedSinceOpen() { // it changed while the address was being bound
+			l.announceMeta(f.roster.reached())
 		}
 		f.recount()
 	}
@@ -112,7 +112,7 @@ func (f *fleet) end() {
 		f.timer.Stop()
 	}
 	f.tickGeneration++
-	f.stopSharing()
+	f.stopQuotaTimer()
 	f.abandonRequests()
 	farewells, l := f.farewells(), f.link
 	if l == nil {
@@ -120,6 +120,6 @@ func (f *fleet) end() {
 	}
 	f.link, f.opening = nil, nil
 	if l != nil {
-		guard.Loop(nil, func() { _ = l.leave(farewells) }) // ends within three times leaveTimeout
+		guard.GoRestartOnPanic(nil, func() { _ = l.leave(farewells) }) // ends within three times leaveTimeout
 	}
 }

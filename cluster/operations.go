@@ -12,11 +12,11 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/cluster/evidence"
-	"fencepost/cluster/standing"
+	"fencepost/cluster/fleetorders"
 )
 
 // PauseLease is how long each heartbeat of a switchover makes a member's writes wait.
-const PauseLease = standing.Lease
+const PauseLease = fleetorders.SwitchoverTTL
 
 // request is an operation that members are asked for.
 type request struct {
@@ -24,11 +24,11 @@ type request struct {
 	answers  []*Answer
 	deadline time.Time
 	reply    chan<- OperationResult
-	cancels  *member    // it is a cancel for this member
-	done     func()     // of a cancel
-	settings *member    // it asked for the settings of this member only
-	asked    digests    // of those settings
-	rows     [][]string // of the pages that have arrived
+	cancels  *member         // it is a cancel for this member
+	done     func()          // of a cancel
+	settings *member         // it asked for the settings of this member only
+	asked    settingsDigests // of those settings
+	rows     [][]string      // of the pages that have arrived
 }
 
 // servedRequest is an operation that this member is asked for.
@@ -52,7 +52,7 @@ func (f *fleet) operate(ctx actor.Context, now time.Time, msg *Operate) {
 	r := &request{waits: make(map[evidence.Boot]*Answer), deadline: now.Add(timeout), reply: msg.Reply}
 	f.requests[id] = r
 	asked := slices.DeleteFunc(f.roster.sorted(), func(m *member) bool { return m.state != Alive || m.farewell })
-	digest := f.rollDigest()
+	digest := f.rosterDigest()
 	for _, m := range asked { // before a member can answer
 		a := &Answer{Member: m.Member, Boot: m.Boot, Address: m.node.addr.String(), IsSelf: m.self}
 		r.answers = append(r.answers, a)
@@ -113,7 +113,7 @@ func (f *fleet) respond(e *servedRequest, msg *OperationDone) {
 		return
 	}
 	l := &message{kind: answerMessage, request: e.request, err: msg.Err, rows: msg.Rows}
-	if e.digest != nil && !bytes.HasPrefix(e.digest, f.rollDigest()) {
+	if e.digest != nil && !bytes.HasPrefix(e.digest, f.rosterDigest()) {
 		l.tail = f.store.annex(time.Now())
 	}
 	if _, err := l.encode(); err != nil {
@@ -127,7 +127,7 @@ func (f *fleet) respond(e *servedRequest, msg *OperationDone) {
 
 func (f *fleet) answerArrived(from *member, l *message) {
 	if r := f.requests[l.request]; r != nil && r.settings == from {
-		f.pageArrived(l.request, l.rows)
+		f.settingsPageArrived(l.request, l.rows)
 		return
 	}
 	f.recordAnswer(l.request, from.Boot, l.err, l.rows)
@@ -152,7 +152,7 @@ func (f *fleet) finish(id uint64) {
 		return
 	}
 	delete(f.requests, id) // late answers find no request, so the caller gets exactly one result
-	if r.cancels != nil {  // a cancel has no result; its end frees a place below maxCancels
+	if r.cancels != nil {  // a cancel has no result; its end frees a place below maxPendingCancelsPerMember
 		r.cancels.cancels--
 		r.done()
 		return
@@ -166,7 +166,7 @@ func (f *fleet) finish(id uint64) {
 
 func (f *fleet) undelivered(msg *undelivered) {
 	f.counts.undelivered++
-	f.journal.noteAs(zerolog.WarnLevel, "a message to a member could not be sent", msg.err.Error(), lateMessages, "")
+	f.journal.noteAs(zerolog.WarnLevel, "a message to a member could not be sent", msg.err.Error(), lateMessagesText, "")
 	if msg.request != 0 {
 		f.recordAnswer(msg.request, msg.to, "the member cannot be reached", nil)
 		f.finish(msg.request)
@@ -205,7 +205,7 @@ func (f *fleet) expireRequests(now time.Time) {
 
 func (f *fleet) failRequest(id uint64, r *request, why string) {
 	if r.settings != nil {
-		r.settings.asked = digests{} // again at the next occasion
+		r.settings.asked = settingsDigests{} // again at the next occasion
 		delete(f.requests, id)
 		return
 	}

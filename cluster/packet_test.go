@@ -152,7 +152,7 @@ func TestQueue(t *testing.T) {
 }
 
 func TestGossipFitsIntoPackets(t *testing.T) {
-	s := newStore(evidence.Boot{1}, &Orders{})
+	s := newStore(evidence.Boot{1}, &SharedOrders{})
 	s.members.Store(10)
 	now := time.Unix(1e9, 0)
 	for i := range 100 {

@@ -9,7 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/cluster/evidence"
-	"fencepost/cluster/roll"
+	"fencepost/cluster/membership"
 	"fencepost/internal/role"
 )
 
@@ -34,7 +34,7 @@ func (f *fleet) subscribe(ctx actor.Context, now time.Time, msg *Subscribe) {
 	s := f.subscribers[msg.Shard][i]
 	s.ready = false
 	s.members = Members{Missing: msg.Missing}
-	f.store.withRoll(func(r *roll.Roll) { r.Merge(now, roll.Copy{Entries: msg.Missing}) })
+	f.store.withRoll(func(r *membership.Roster) { r.Merge(now, membership.Snapshot{Entries: msg.Missing}) })
 	f.generation(ctx, now, msg.Shard, msg.Generation, s)
 	for _, r := range msg.Claims {
 		f.merge(now, r)
@@ -96,7 +96,7 @@ func (f *fleet) publish(now time.Time, msg *Publish) {
 	sameVerdicts := last.Seat == r.Seat && last.Idle == r.Idle && last.Opinion == r.Opinion
 	changed := !known || !same(last.Observation, r.Observation) || !sameVerdicts
 	every := f.refresh()
-	if r.Seat != 0 || r.Opinion.Objection != role.NoObjection || r.Opinion.Fork.Position != 0 {
+	if r.Seat != 0 || r.Opinion.Objection != role.NoObjection || r.Opinion.Fork.LSN != 0 {
 		every = min(every, seatEvery)
 	}
 	if !changed && now.Sub(last.At) < every {
@@ -162,7 +162,7 @@ func (f *fleet) spread(now time.Time, r evidence.Record, urgent bool) {
 
 // lastUnheard are the silent members that evidence is still sent to.
 func (f *fleet) lastUnheard() []*member {
-	all := f.unheard()
+	all := f.silentMembers()
 	return all[:min(len(all), maxUnheard)]
 }
 

@@ -7,14 +7,14 @@ import (
 	"time"
 
 	"fencepost/cluster/evidence"
-	"fencepost/cluster/roll"
+	"fencepost/cluster/membership"
 	"fencepost/internal/guard"
 )
 
 // store is what memberlist's callbacks read and the actor writes. It outlives a restart of the actor.
 type store struct {
 	boot   evidence.Boot
-	orders *Orders
+	orders *SharedOrders
 	meta   atomic.Pointer[[]byte]
 	load   atomic.Uint64 // clients << 32 | servers
 	ready  atomic.Bool
@@ -32,14 +32,14 @@ type store struct {
 	mu    sync.Mutex
 	table *evidence.Table
 	queue queue
-	roll  *roll.Roll
+	roll  *membership.Roster
 }
 
 // maxWaiting is how many messages may wait for the actor.
 const maxWaiting = 4096
 
-func newStore(boot evidence.Boot, orders *Orders) *store {
-	s := &store{boot: boot, table: evidence.NewTable(evidence.Limits{}), queue: newQueue(), orders: orders, roll: roll.New(time.Now(), boot)}
+func newStore(boot evidence.Boot, orders *SharedOrders) *store {
+	s := &store{boot: boot, table: evidence.NewTable(evidence.Limits{}), queue: newQueue(), orders: orders, roll: membership.NewRoster(time.Now(), boot)}
 	s.table.Joined(boot)
 	s.members.Store(1)
 	s.meta.Store(&[]byte{})
@@ -66,7 +66,7 @@ func (s *store) admit() bool {
 func (s *store) merge(now time.Time, r evidence.Record) (out evidence.Outcome, failed *guard.Panic) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	failed = guard.Run(func() {
+	failed = guard.CatchPanic(func() {
 		out = s.table.Merge(now, r)
 		if out == evidence.News {
 			s.queue.add(r.Key)
@@ -86,7 +86,7 @@ func (s *store) locked(f func(*evidence.Table)) {
 }
 
 // withRoll runs f on the roll.
-func (s *store) withRoll(f func(*roll.Roll)) {
+func (s *store) withRoll(f func(*membership.Roster)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f(s.roll)
@@ -94,8 +94,8 @@ func (s *store) withRoll(f func(*roll.Roll)) {
 
 // annex encodes the roll and the orders.
 func (s *store) annex(now time.Time) []byte {
-	a := annex{orders: s.orders.all()}
-	s.withRoll(func(r *roll.Roll) { a.roll = r.Copy() })
+	a := rosterAndOrders{orders: s.orders.all()}
+	s.withRoll(func(r *membership.Roster) { a.roster = r.Snapshot() })
 	return a.encode(now)
 }
 
@@ -165,7 +165,7 @@ func (s *store) state(now time.Time) []byte {
 	for _, r := range all {
 		b = evidence.Append(b, now, r)
 	}
-	return evidence.AppendAnnex(b, annex)
+	return evidence.AppendExtraPayload(b, annex)
 }
 
 // flags are those of a state.

@@ -9,8 +9,9 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"fencepost/actors/shard"
 	"fencepost/internal/config"
-	"fencepost/internal/seldom"
+	"fencepost/internal/loglimit"
 	"fencepost/internal/tlsconf"
 )
 
@@ -21,11 +22,12 @@ type serverTLS struct {
 	peers  map[int]*tlsconf.Keeper
 }
 
-// of is a shard's; nil if there is no such shard.
+// of returns a shard's Keeper under the latest settings. An unknown shard gets a Keeper that refuses, because nil would mean plain text.
+// Code that may outlive its settings uses routeCache.tlsKeepers instead.
 func (s *serverTLS) of(shard string) *tlsconf.Keeper {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.shards[shard]
+	return cmp.Or(s.shards[shard], &tlsconf.Keeper{})
 }
 
 // ofPeers returns a map that the caller must not change.
@@ -41,18 +43,26 @@ func (s *serverTLS) all() map[string]*tlsconf.Keeper {
 	return maps.Clone(s.shards)
 }
 
-// apply takes new settings.
-func (s *serverTLS) apply(cfg *config.Config, log zerolog.Logger) {
-	now := map[string]*tlsconf.Keeper{}
-	for name, shard := range cfg.Shards {
-		k := s.of(name)
-		if k == nil {
-			k = newServerKeeper(log.With().Str("shard", name).Logger())
+// shardKeepers returns a Keeper for each of the shards, and reuses the Keepers of running shards. A new shard under an old name gets a new
+// Keeper, because logins under the old settings still connect to the old servers, and must not take the TLS settings of the new ones.
+func (s *Fencepost) shardKeepers(shards map[string]*shard.Shard) map[string]*tlsconf.Keeper {
+	running, keepers := s.serverTLS.all(), map[string]*tlsconf.Keeper{}
+	for name, handle := range shards {
+		if k := running[name]; k != nil && handle == s.shards[name] {
+			keepers[name] = k
+		} else {
+			keepers[name] = newServerKeeper(s.log.With().Str("shard", name).Logger())
 		}
-		if err := cfg.ApplyServerTLS(k, shard); err != nil { // the settings were right a moment ago: logins fail until it is taken
+	}
+	return keepers
+}
+
+// apply takes new settings. keepers has a Keeper for each of their shards, and must not change afterwards.
+func (s *serverTLS) apply(cfg *config.Config, keepers map[string]*tlsconf.Keeper, log zerolog.Logger) {
+	for name, section := range cfg.Shards {
+		if err := cfg.ApplyServerTLS(keepers[name], section); err != nil { // the settings were right a moment ago: logins fail until it is taken
 			log.Error().Err(err).Str("shard", name).Msg("server_tls")
 		}
-		now[name] = k
 	}
 	peers := map[int]*tlsconf.Keeper{}
 	for id, peer := range cfg.Peers {
@@ -63,14 +73,14 @@ func (s *serverTLS) apply(cfg *config.Config, log zerolog.Logger) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.shards, s.peers = now, peers
+	s.shards, s.peers = keepers, peers
 }
 
 // newServerKeeper makes a Keeper that warns when a failed handshake leads to a connection in plain text.
 func newServerKeeper(log zerolog.Logger) *tlsconf.Keeper {
-	var line seldom.Shared
+	var line loglimit.SyncLimiter
 	return &tlsconf.Keeper{Make: tlsconf.Settings.ForServers, FellBack: func(err error) {
-		if count, due := line.Due(time.Now()); due {
+		if count, due := line.ShouldLog(time.Now()); due {
 			log.Warn().Int("count", count).Err(err).Msg("TLS with a server failed, so the connection is not encrypted")
 		}
 	}}

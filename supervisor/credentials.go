@@ -91,7 +91,7 @@ func (r *keyring) source(shard, user string, password config.Secret) auth.Source
 	s := r.known[who]
 	if s == nil {
 		if s = r.before[who]; s == nil {
-			s = tokens.SourceOf(user, password, r.log)
+			s = tokens.NewSourceFromConfig(user, password, r.log)
 			if t, ok := s.(*tokens.Source); ok {
 				t.Wanted = func(to auth.Server) bool { return r.serves(shard, to) }
 			}
@@ -116,7 +116,7 @@ func (r *keyring) proven(pool lane.PoolKey) *auth.Credentials {
 	}
 	c := auth.NewCredentials(pool.ServerUser, "")
 	r.pools[pool] = weak.Make(c)
-	runtime.AddCleanup(c, guard.Contain, func() { r.forgetUnused(pool) })
+	runtime.AddCleanup(c, guard.LogPanicAndContinue, func() { r.forgetUnused(pool) })
 	return c
 }
 

@@ -16,7 +16,7 @@ func TestTokensFollowTheHosts(t *testing.T) {
 	s := &Fencepost{shards: map[string]*shard.Shard{}}
 	load := func(name, hosts string) config.Secret {
 		cfg := try.Get(config.Parse("f.toml", []byte("[shards."+name+"]\nhosts = "+hosts+"\n[databases.app]\nshard = '"+name+"'\n[users.app]\npassword = 'x'\npassword_command = ['echo', '{host}']")))
-		s.shards = s.handles(cfg)
+		s.replaceShards(cfg, s.shardHandles(cfg))
 		_, password, _, _ := cfg.MonitorLogin(cfg.Shards[name])
 		return password
 	}

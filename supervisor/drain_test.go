@@ -63,7 +63,7 @@ password = "o"
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { s.Shutdown(admin.Immediate); _ = s.Wait() })
+	t.Cleanup(func() { s.Shutdown(admin.ShutdownImmediate); _ = s.Wait() })
 	return s
 }
 
@@ -102,12 +102,12 @@ func TestDrainGrace(t *testing.T) {
 	if got := ready(t, web); got != http.StatusOK || !enters(t, clients) {
 		t.Fatalf("/readyz %d", got)
 	}
-	s.Shutdown(admin.WaitForServers)
+	s.Shutdown(admin.ShutdownWaitForServers)
 	poll.Await(t, "/readyz says it", func() bool { return ready(t, web) == http.StatusServiceUnavailable })
 	if !enters(t, clients) {
 		t.Error("no client is taken within drain_grace")
 	}
-	s.Shutdown(admin.Immediate)
+	s.Shutdown(admin.ShutdownImmediate)
 	ended := make(chan error, 1)
 	go func() { ended <- s.Wait() }()
 	ctx, cancel := context.WithTimeout(context.Background(), poll.Patience)
@@ -129,7 +129,7 @@ func TestDrainGrace(t *testing.T) {
 func TestDrainGraceEnds(t *testing.T) {
 	s, _, _ := running(t, "300ms")
 	began := time.Now()
-	s.Shutdown(admin.WaitForServers)
+	s.Shutdown(admin.ShutdownWaitForServers)
 	if err := s.Wait(); err != nil {
 		t.Error(err)
 	}
@@ -144,7 +144,7 @@ func TestSuccessor(t *testing.T) {
 	clients, web := fmt.Sprintf("127.0.0.1:%d", free(t)), fmt.Sprintf("127.0.0.1:%d", free(t))
 	first := start(t, clients, web, "0s", dir)
 	start(t, clients, web, "0s", dir)
-	first.Shutdown(admin.WaitForServers)
+	first.Shutdown(admin.ShutdownWaitForServers)
 	if err := first.Wait(); err != nil {
 		t.Error(err)
 	}
@@ -206,7 +206,7 @@ password = "o"
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { s.Shutdown(admin.Immediate); _ = s.Wait() }()
+	defer func() { s.Shutdown(admin.ShutdownImmediate); _ = s.Wait() }()
 	c, err := net.Dial("unix", filepath.Join(dir, fmt.Sprintf(".s.PGSQL.%d", port)))
 	if err != nil {
 		t.Fatal(err)

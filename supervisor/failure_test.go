@@ -75,7 +75,7 @@ hosts = [{ addr = "127.0.0.1:1", role = "any" }]
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { s.Shutdown(admin.Immediate); _ = s.Wait() }()
+	defer func() { s.Shutdown(admin.ShutdownImmediate); _ = s.Wait() }()
 	for _, sh := range s.Shards() {
 		want[sh.PID.Id] = "restarted"
 	}

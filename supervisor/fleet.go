@@ -8,7 +8,7 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
-	"fencepost/actors/admin/patrol"
+	"fencepost/actors/admin/selfcheck"
 	"fencepost/cluster"
 	"fencepost/internal/config"
 )
@@ -23,14 +23,14 @@ func (s *Fencepost) fleetConfig(f *config.Fleet, process *config.Fencepost) (clu
 		}
 		member = name
 	}
-	bind, err := fleetBind(f)
+	bind, err := fleetBindAddress(f)
 	if err != nil {
 		return cluster.Config{}, fmt.Errorf("fleet.bind: %w", err)
 	}
-	advertise := fleetAdvertise(f, bind)
+	advertise := fleetAdvertiseAddress(f, bind)
 	c := cluster.Config{Name: f.Name, Member: member, PeerID: uint32(process.PeerID), Version: s.version, AdminAddr: process.AdminHTTP, Bind: bind, Advertise: advertise,
-		Join: f.Join, Keys: f.Keys(), JoinWait: f.JoinWait, Size: f.Size, Fence: f.Isolated == config.IsolatedFence, Orders: &s.orders, Log: s.log}
-	c.ServerLimit, c.Pools = f.MaxServerConnections, fleetPools{s.budgets}
+		Join: f.Join, Keys: f.EncryptionKeys(), JoinWait: f.JoinWait, Size: f.Size, Fence: f.Isolated == config.IsolatedFence, Orders: &s.orders, Log: s.log}
+	c.ServerLimit, c.Pools = f.MaxServerConnections, fleetPoolLimiter{s.budgets}
 	c.Boot = cluster.NewBoot()
 	if c.PeerID == 0 {
 		c.PeerID = cluster.RandomPeerID()
@@ -41,7 +41,7 @@ func (s *Fencepost) fleetConfig(f *config.Fleet, process *config.Fencepost) (clu
 
 func hasUnmonitoredHosts(cfg *config.Config) bool {
 	for _, section := range cfg.Shards {
-		if !section.HasRoles() {
+		if !section.IsMonitored() {
 			return true
 		}
 	}
@@ -69,25 +69,25 @@ const fleetName = "fleet"
 // tellFleet tells the fleet how busy this member is and what is wrong with it, until the process ends. One timer serves both, so that
 // an idle process wakes up only once.
 func (s *Fencepost) tellFleet() {
-	rounds := patrol.New(s)
-	every := time.NewTicker(patrol.Period)
+	rounds := selfcheck.New(s)
+	every := time.NewTicker(selfcheck.TickInterval)
 	defer every.Stop()
 	for {
 		select {
 		case <-s.stopped:
 			return
 		case <-every.C:
-			s.system.Root.Send(s.Fleet(), &cluster.SetLoad{Clients: uint32(s.clients.Load()), Servers: uint32(s.budgets.Used())})
-			rounds.Round()
+			s.system.Root.Send(s.Fleet(), &cluster.SetLoad{Clients: uint32(s.clients.Load()), Servers: uint32(s.budgets.TotalUsed())})
+			rounds.Tick()
 		}
 	}
 }
 
-// Fleet implements admin.Operations: the fleet's actor, nil without a fleet.
+// Fleet implements admin.ProcessControl: the fleet's actor, nil without a fleet.
 func (s *Fencepost) Fleet() *actor.PID { return s.tree.fleet }
 
 func settingsToCompare(cfg *config.Config) *cluster.SetSettings {
-	return &cluster.SetSettings{Alike: cfg.Alike(), Settings: olderSettings(cfg)}
+	return &cluster.SetSettings{Alike: cfg.FleetComparedSettings(), Settings: olderSettings(cfg)}
 }
 
 // describeFleet needs a fleet. The description is empty if the fleet's actor does not answer within stopLimit.
@@ -133,7 +133,7 @@ func (s *Fencepost) reloadFleet(cfg *config.Config) {
 		return
 	}
 	f := cfg.Fleet
-	s.system.Root.Send(s.tree.fleet, &cluster.Configure{Join: f.Join, Keys: f.Keys(), Size: f.Size, Fence: f.Isolated == config.IsolatedFence,
+	s.system.Root.Send(s.tree.fleet, &cluster.Configure{Join: f.Join, Keys: f.EncryptionKeys(), Size: f.Size, Fence: f.Isolated == config.IsolatedFence,
 		ServerLimit: f.MaxServerConnections, HasUnmonitoredHosts: hasUnmonitoredHosts(cfg)})
 	s.system.Root.Send(s.tree.fleet, settingsToCompare(cfg))
 }

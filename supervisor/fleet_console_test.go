@@ -49,7 +49,7 @@ password = "o"
 	if s, err = Start(cfg, "test", zerolog.Nop()); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { s.Shutdown(admin.Immediate); _ = s.Wait() })
+	t.Cleanup(func() { s.Shutdown(admin.ShutdownImmediate); _ = s.Wait() })
 	return s, clients
 }
 
@@ -126,6 +126,6 @@ func TestConsoleOfAFleet(t *testing.T) {
 	if got, err := query(onA, "SWITCHOVER main 1"); err == nil || !strings.Contains(err.Error(), "writes resume") {
 		t.Errorf("%s, %v", got, err)
 	}
-	second.Shutdown(admin.WaitForServers)
+	second.Shutdown(admin.ShutdownWaitForServers)
 	until(onA, "SHOW FLEET", "|yes||2|2|no") // draining
 }

@@ -19,7 +19,7 @@ func TestDefaultBind(t *testing.T) {
 		"10.0.0.9:7946":                "0.0.0.0:7946",
 		"10.0.0.9:7946 10.0.0.10:7947": "10.0.0.10:7947",
 	} {
-		if got, err := defaultBind(strings.Fields(join), own); err != nil || got.String() != want {
+		if got, err := defaultBindAddress(strings.Fields(join), own); err != nil || got.String() != want {
 			t.Errorf("join %q: %v, %v; want %s", join, got, err, want)
 		}
 	}
@@ -46,7 +46,7 @@ func TestAddressFacingTheMembers(t *testing.T) {
 		for text := range strings.FieldsSeq(listed) {
 			members = append(members, netip.MustParseAddr(text))
 		}
-		if got := addressFacing(members, sourceFor); got.String() != want {
+		if got := localAddressToward(members, sourceFor); got.String() != want {
 			t.Errorf("members %s: %v; want %s", listed, got, want)
 		}
 	}
@@ -62,7 +62,7 @@ func TestAdvertisedAddressFollowsJoin(t *testing.T) {
 			continue
 		}
 		entry := netip.AddrPortFrom(own, everywhere.Port())
-		got := fleetAdvertise(&config.Fleet{Join: []string{entry.String()}}, everywhere)
+		got := fleetAdvertiseAddress(&config.Fleet{Join: []string{entry.String()}}, everywhere)
 		if isAdvertised := got == entry; isAdvertised != own.IsGlobalUnicast() {
 			t.Errorf("join %v: the member advertises %v", entry, got)
 		}

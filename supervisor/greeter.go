@@ -24,7 +24,7 @@ type greeter struct {
 	turnOut   func() // close
 	since     time.Time
 	limit     time.Duration
-	header    proxyHeader
+	header    proxyHeaderState
 	who       senterrors.Recipient // empty until the startup packet is complete
 	askedTLS  bool
 	askedGSS  bool
@@ -51,7 +51,7 @@ const lastSilent = 16
 
 // spare is how many clients can be served beside those that are there.
 func (l *listener) spare() int {
-	return l.s.files.Load().spare(int(l.s.clients.Load()), l.s.budgets.Used)
+	return l.s.files.Load().spare(int(l.s.clients.Load()), l.s.budgets.TotalUsed)
 }
 
 // greet takes a new connection.
@@ -74,16 +74,16 @@ func (l *listener) greet(s eventloop.Socket) {
 		return
 	}
 	l.greeting[g] = struct{}{}
-	if l.s.config.Load().SendsProxyHeader(c.RemoteAddr().Addr()) {
+	if l.s.config.Load().ExpectsProxyHeaderFrom(c.RemoteAddr().Addr()) {
 		g.header = headerAwaited
 	}
-	g.wait()
+	g.enterLobbyAndSetTimer()
 }
 
 // late ends a client that has not said in time what it wants.
 func (g *greeter) late() {
 	if g.header == headerAwaited {
-		g.refuse(g.headerRefused(faultInvalid, pgerr.ProxyHeaderInvalid("it was not complete in time")))
+		g.refuse(g.logRefusedProxyHeader(faultHeaderInvalid, pgerr.ProxyHeaderInvalid("it was not complete in time")))
 		return
 	}
 	if g.shaking {
@@ -115,7 +115,7 @@ func (g *greeter) OnData(c *eventloop.Conn, b []byte) {
 		return
 	}
 	if g.header == headerAwaited {
-		if b = g.readHeader(b); len(b) == 0 {
+		if b = g.readProxyHeader(b); len(b) == 0 {
 			return
 		}
 	}
@@ -135,7 +135,7 @@ func (g *greeter) OnData(c *eventloop.Conn, b []byte) {
 			g.close()
 			return
 		}
-		g.refuse(g.notStartup(b, err))
+		g.refuse(g.badStartupError(b, err))
 		return
 	}
 	if n == 0 {
@@ -191,7 +191,7 @@ func (g *greeter) secure(ahead []byte, direct bool) bool {
 			err = errNoALPN
 		}
 		if err != nil {
-			if g.header != headerNoClient { // a health check hangs up when it has seen enough
+			if g.header != headerWithoutClient { // a health check hangs up when it has seen enough
 				g.l.handshakeFailed(g.conn.RemoteAddr(), err)
 			}
 			if reason := tlsconf.ReasonOf(err); reason != tlsconf.Closed && reason != tlsconf.Timeout {
@@ -208,7 +208,7 @@ func (g *greeter) secure(ahead []byte, direct bool) bool {
 // cancel passes the request on and keeps the connection until it has been dealt with: clients wait for its close.
 func (g *greeter) cancel(key wire.CancelKey) {
 	if g.header == headerMissing && g.l.s.firstPeerID() == 0 { // peers forward cancels without a header
-		g.headerRefused(faultMissing, pgerr.ProxyHeaderMissing()) //nolint:errcheck // a canceller reads no answer
+		g.logRefusedProxyHeader(faultHeaderMissing, pgerr.ProxyHeaderMissing()) //nolint:errcheck // a canceller reads no answer
 		g.close()
 		return
 	}
@@ -227,7 +227,7 @@ func (g *greeter) cancel(key wire.CancelKey) {
 func (g *greeter) admit(s wire.Startup, rest []byte) {
 	g.who = senterrors.Recipient{User: s.User, Database: cmp.Or(s.Database, s.User)}
 	if g.header == headerMissing {
-		g.refuse(g.headerRefused(faultMissing, pgerr.ProxyHeaderMissing()))
+		g.refuse(g.logRefusedProxyHeader(faultHeaderMissing, pgerr.ProxyHeaderMissing()))
 		return
 	}
 	if e := g.unsafe(s.User); e != nil {
@@ -241,7 +241,7 @@ func (g *greeter) admit(s wire.Startup, rest []byte) {
 		g.refuse(pgerr.ShutdownLogin())
 		return
 	}
-	if !shared.Consoles[g.who.Database] && g.l.spare() <= 0 {
+	if !shared.ConsoleDatabases[g.who.Database] && g.l.spare() <= 0 {
 		g.refuse(pgerr.TooManyFiles())
 		return
 	}
@@ -259,7 +259,7 @@ func (g *greeter) admit(s wire.Startup, rest []byte) {
 		timeout = max(timeout-g.l.loop.Now().Sub(g.since), time.Millisecond)
 	}
 	g.l.s.tree.loads[at].admitted++
-	g.l.s.system.Root.Send(g.l.s.tree.sessions[at], &shared.Admit{Socket: socket, Startup: s, Early: early, Since: g.since, Timeout: timeout})
+	g.l.s.system.Root.Send(g.l.s.tree.sessions[at], &shared.AcceptedClient{Socket: socket, Startup: s, EarlyBytes: early, AcceptedAt: g.since, LoginTimeout: timeout})
 	// A connection that was passed on calls its old handler no more, so the next one can have this greeter.
 	*g = greeter{l: g.l, timer: eventloop.Timer{Fire: g.timer.Fire}, turnOut: g.turnOut}
 	g.l.unused = g
@@ -280,8 +280,8 @@ func (g *greeter) unsafe(user string) *pgerr.Error {
 
 // isAdmin reports whether an admin asks for the console on the Unix socket, who is served while the process drains.
 func (g *greeter) isAdmin(s wire.Startup) bool {
-	wantsConsoleOnSocket := shared.Consoles[s.Database] && !g.conn.RemoteAddr().IsValid()
-	return wantsConsoleOnSocket && (g.l.s.settings.Load().Admins[s.User] || shared.Consoles[s.User])
+	wantsConsoleOnSocket := shared.ConsoleDatabases[s.Database] && !g.conn.RemoteAddr().IsValid()
+	return wantsConsoleOnSocket && (g.l.s.settings.Load().AdminUsers[s.User] || shared.ConsoleDatabases[s.User])
 }
 
 // NoteError counts a refusal for the status page and the metrics.
@@ -312,7 +312,7 @@ func (g *greeter) noteLackingName() {
 	if host == "" && agreed.NegotiatedProtocol == tlsconf.ALPN {
 		host = g.conn.LocalAddr().Addr().Unmap().String()
 	}
-	if host != "" && !tlsconf.Names(agreed.Own, host) {
+	if host != "" && !tlsconf.MatchesHost(agreed.Own, host) {
 		g.l.s.sentErrors.Add(g.who, pgerr.CertificateLacksName(host))
 	}
 }
@@ -329,7 +329,7 @@ func (g *greeter) OnDrained(*eventloop.Conn) {}
 
 // OnClosed implements eventloop.Handler. A canceller that closes at once has still asked.
 func (g *greeter) OnClosed(*eventloop.Conn, error) {
-	if _, isGreeting := g.l.greeting[g]; isGreeting && !g.cancelled && g.header != headerNoClient {
+	if _, isGreeting := g.l.greeting[g]; isGreeting && !g.cancelled && g.header != headerWithoutClient {
 		g.noteLackingName()
 	}
 	g.close()

@@ -126,7 +126,7 @@ func offerSockets(s *Fencepost) {
 		name := make([]byte, maxPassedBack)
 		if n, _ := in.predecessor.Read(name); n > 0 { // it has let go of offerPath
 			b.predecessor.pid = peerPID(in.predecessor)
-			s.others.before.Store(&b.predecessor)
+			s.peerProcesses.predecessor.Store(&b.predecessor)
 			b.predecessor.socket.Store(&net.UnixAddr{Name: string(name[:n])})
 			_, _ = in.predecessor.Read(name) // and of admin_http
 		}
@@ -146,7 +146,7 @@ func offerSockets(s *Fencepost) {
 	offer.SetUnlinkOnClose(false)
 	b.offer = offer
 	b.offerInode, _ = os.Lstat(path)
-	guard.Loop(s.stopped, func() { acceptEach(offer, func(c *net.UnixConn) { handOver(s, c) }) })
+	guard.GoRestartOnPanic(s.stopped, func() { acceptEach(offer, func(c *net.UnixConn) { handOver(s, c) }) })
 }
 
 func handOver(s *Fencepost, c *net.UnixConn) {
@@ -190,9 +190,9 @@ func handOver(s *Fencepost, c *net.UnixConn) {
 		return // a second order would cut the drain short
 	}
 	if s.Config().Fencepost.Sigterm == config.SigtermWaitForClients {
-		s.Shutdown(admin.WaitForClients)
+		s.Shutdown(admin.ShutdownWaitForClients)
 	} else {
-		s.Shutdown(admin.WaitForServers)
+		s.Shutdown(admin.ShutdownWaitForServers)
 	}
 }
 

@@ -15,8 +15,8 @@ import (
 	"fencepost/actors/frontend/shared"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/guard"
+	"fencepost/internal/loglimit"
 	"fencepost/internal/pgerr"
-	"fencepost/internal/seldom"
 	"fencepost/internal/senterrors"
 	"fencepost/internal/tlsconf"
 )
@@ -31,7 +31,7 @@ type listener struct {
 	unix       []eventloop.Acceptor
 	next       int
 	seed       maphash.Seed
-	acceptLine seldom.Line
+	acceptLine loglimit.Limiter
 	greeting   map[*greeter]struct{}
 	cancelling int          // of them: cancel requests being dealt with
 	unnamed    shared.Lobby // of them: those whose PROXY header is awaited
@@ -40,7 +40,7 @@ type listener struct {
 
 	lastShake    time.Time // when a failed TLS handshake was logged
 	shakesFailed int       // since then
-	headerLines  [headerFaults]seldom.Line
+	headerLines  [numHeaderFaults]loglimit.Limiter
 }
 
 func newListener(s *Fencepost, loop eventloop.Loop, listening chan error) *listener {
@@ -51,7 +51,7 @@ func newListener(s *Fencepost, loop eventloop.Loop, listening chan error) *liste
 func (l *listener) Receive(ctx actor.Context) {
 	switch m := ctx.Message().(type) {
 	case *actor.Started:
-		l.listening <- guard.Call(l.listen)
+		l.listening <- guard.PanicToError(l.listen)
 	case yield:
 		l.yield()
 		m.greeting <- len(l.greeting) - l.cancelling
@@ -110,7 +110,7 @@ func (l *listener) acceptFailed(err error) {
 	if errors.Is(err, syscall.EMFILE) { // The client gets no answer at all, but the status page should tell of it.
 		l.s.sentErrors.Add(senterrors.Recipient{}, pgerr.TooManyFiles())
 	}
-	if _, due := l.acceptLine.Due(l.loop.Now()); due {
+	if _, due := l.acceptLine.ShouldLog(l.loop.Now()); due {
 		l.s.log.Error().Err(err).Msg("cannot accept: raise the limit of open files or lower max_client_conn")
 	}
 }
@@ -121,7 +121,7 @@ func (l *listener) handshakeFailed(from netip.AddrPort, err error) {
 	l.shakesFailed++
 	if now := l.loop.Now(); now.Sub(l.lastShake) >= time.Second && l.s.config.Load().Fencepost.LogPoolerErrors {
 		line := l.s.log.Info().Stringer("addr", from)
-		if subject := tlsconf.RefusedSubject(err); subject != "" {
+		if subject := tlsconf.RejectedCertSubject(err); subject != "" {
 			line = line.Str("subject", subject)
 		}
 		line.Err(err).Int("failures", l.shakesFailed).Msg("TLS handshake with a client failed")

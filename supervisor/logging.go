@@ -69,12 +69,12 @@ func (d *deadLetters) subscribe(system *actor.ActorSystem, log zerolog.Logger) {
 			return
 		}
 		switch m := dl.Message.(type) {
-		case *shared.Admit:
+		case *shared.AcceptedClient:
 			m.Socket.Close()
 		case *cancelkey.CancelQuery:
 			m.Done()
 		case *cancelkey.SignalRequest:
-			m.Answer(cancelkey.Result{})
+			m.Answer(cancelkey.SignalResult{})
 		case *cancelkey.CancelRequest:
 			m.Done()
 		}

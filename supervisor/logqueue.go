@@ -55,7 +55,7 @@ func NewPromptLogQueue(out io.Writer) *LogQueue { return newLogQueue(out, 0) }
 
 func newLogQueue(out io.Writer, gather time.Duration) *LogQueue {
 	q := &LogQueue{out: out, gather: gather, wake: make(chan struct{}, 1), hurry: make(chan struct{}, 1), done: make(chan struct{})}
-	guard.Loop(nil, q.run)
+	guard.GoRestartOnPanic(nil, q.run)
 	return q
 }
 
@@ -103,7 +103,7 @@ func (q *LogQueue) await() {
 }
 
 func routine(line []byte) bool {
-	return bytes.HasSuffix(line, []byte(client.LoggedIn+"\"}\n")) || bytes.HasSuffix(line, []byte(client.Gone+"\"}\n"))
+	return bytes.HasSuffix(line, []byte(client.LogMsgLoggedIn+"\"}\n")) || bytes.HasSuffix(line, []byte(client.LogMsgDisconnected+"\"}\n"))
 }
 
 // urge is called with mu held.
@@ -132,9 +132,9 @@ func (q *LogQueue) linger() {
 
 func (q *LogQueue) run() {
 	for range q.wake {
-		guard.Repeat(nil, q.flush) // Nobody wakes this goroutine again before a flush has ended.
+		guard.RunRestartOnPanic(nil, q.flush) // Nobody wakes this goroutine again before a flush has ended.
 	}
-	guard.Contain(q.flush)
+	guard.LogPanicAndContinue(q.flush)
 	close(q.done)
 }
 

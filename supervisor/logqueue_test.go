@@ -114,13 +114,13 @@ func TestOnlyRoutineLinesWaitLong(t *testing.T) {
 			user, message string
 			want          time.Duration
 		}{
-			{"u", client.Gone, logRoutine},
+			{"u", client.LogMsgDisconnected, logRoutine},
 			{"u", "stopped", logGather},
-			{"u", client.LoggedIn, logRoutine},
-			{strings.Repeat("u", logBatch), client.Gone, logGather},
+			{"u", client.LogMsgLoggedIn, logRoutine},
+			{strings.Repeat("u", logBatch), client.LogMsgDisconnected, logGather},
 		} {
 			began := time.Now()
-			log.Info().Msg(client.LoggedIn)
+			log.Info().Msg(client.LogMsgLoggedIn)
 			synctest.Wait()
 			log.Info().Str("user", c.user).Msg(c.message)
 			if n := strings.Count(<-writes, "\n"); n != 2 || time.Since(began) != c.want {

@@ -10,24 +10,24 @@ import (
 	"fencepost/actors/frontend/shared"
 	"fencepost/internal/auth"
 	"fencepost/internal/config"
+	"fencepost/internal/loglimit"
 	"fencepost/internal/pgerr"
-	"fencepost/internal/seldom"
 	"fencepost/supervisor/authquery"
 )
 
 // lookups find users who are not in the settings: an Asker for each database in which auth_query runs, made when it is first needed.
 type lookups struct {
-	r      *routes
+	r      *routeCache
 	looks  map[string]*auth.Looks // by shard
 	mu     sync.Mutex             // guards askers and closed
 	askers map[asked]*authquery.Asker
 	closed bool
 
-	failures seldom.Shared
+	failures loglimit.SyncLimiter
 }
 
 // newLookups takes over what the lookups of the last settings, which may be nil, have seen of the users.
-func newLookups(r *routes, before *lookups) *lookups {
+func newLookups(r *routeCache, before *lookups) *lookups {
 	l := &lookups{r: r, looks: map[string]*auth.Looks{}, askers: map[asked]*authquery.Asker{}}
 	for name := range r.shards {
 		if l.looks[name] = new(auth.Looks); before != nil && before.looks[name] != nil {
@@ -81,7 +81,7 @@ func (l *lookups) of(database string, method auth.Method) func(context.Context, 
 
 // logFailure gives the reason that the client is not told. The session cannot log it, because it may have ended at client_login_timeout.
 func (l *lookups) logFailure(database string, err error) {
-	if count, due := l.failures.Due(time.Now()); due {
+	if count, due := l.failures.ShouldLog(time.Now()); due {
 		l.r.s.log.Warn().Str("database", database).Int("count", count).Err(err).Msg("auth_query failed")
 	}
 }
@@ -105,7 +105,7 @@ func (l *lookups) asker(how config.Lookup) *authquery.Asker {
 	}
 	f := &l.r.cfg.Fencepost
 	a := authquery.New(l.r.shards[db.Shard], backend.ServerDialer{}, l.r.s.room, backend.Target{User: how.User, Hosts: l.r.rotation(db),
-		Source: l.r.s.keys.source(db.Shard, how.User, how.Password), Timeout: f.ServerConnectTimeout, Tune: tune(f), TLS: l.r.s.serverTLS.of(db.Shard)}, how.Query, connections)
+		Source: l.r.s.keys.source(db.Shard, how.User, how.Password), Timeout: f.ServerConnectTimeout, Tune: tune(f), TLS: l.r.tlsKeepers[db.Shard]}, how.Query, connections)
 	if l.closed { // a login that outlives its settings
 		a.Close()
 		return a
@@ -132,8 +132,8 @@ func (l *lookups) unusable(how config.Lookup) error {
 	if how.Database == nil {
 		return fmt.Errorf("authentication database %q is not configured", how.DBName)
 	}
-	if _, off := l.r.s.tree.frontendDeps.Disabled.Load(how.DBName); off {
-		return shared.LookupRefusal{Err: pgerr.AuthDatabaseDisabled(how.DBName)}
+	if _, off := l.r.s.tree.frontendDeps.DisabledDatabases.Load(how.DBName); off {
+		return shared.AuthQueryRefusal{Err: pgerr.AuthDatabaseDisabled(how.DBName)}
 	}
 	return nil
 }

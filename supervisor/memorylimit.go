@@ -11,54 +11,57 @@ import (
 )
 
 const (
-	// cgroupLooks is the number of looks after which the cgroup is read again. A pod can be resized while it runs.
-	cgroupLooks = 30
-	// limitStep is the least room for garbage. A limit that follows the heap moves in such steps, since each change stops the world.
-	limitStep = 4 << 20
+	// cgroupRereadTicks is the number of one-second ticks after which the cgroup's limit is read again. A pod can be resized while it runs.
+	cgroupRereadTicks = 30
+	// memoryLimitStepBytes is the least headroom for garbage under the soft limit. A limit that follows the heap moves in steps of this
+	// size, since each change stops the world.
+	memoryLimitStepBytes = 4 << 20
 )
 
-// memoryLimit tells the garbage collector about the memory limit of the process's cgroup, unless GOMEMLIMIT is set.
-type memoryLimit struct {
-	// readCgroup returns the lowest limit of the cgroup and of those above it. It fails if there is none.
-	readCgroup func() (uint64, error)
+// memoryLimitTuner derives the Go runtime's soft memory limit from the limit of the process's cgroup, unless GOMEMLIMIT is set.
+type memoryLimitTuner struct {
+	// readCgroupLimit returns the lowest memory limit of the cgroup and its ancestors. It fails with memlimit.ErrNoLimit if there is no
+	// limit.
+	readCgroupLimit func() (uint64, error)
 
-	looks       int
-	cgroupBytes uint64 // 0: no limit
-	toldBytes   int64
+	ticks             int
+	cgroupBytes       uint64 // 0: no limit
+	appliedLimitBytes int64
 }
 
-// look is called at the start, and then once a second.
-func (m *memoryLimit) look() {
+// updateSoftLimit is called at the start, and then once a second.
+func (m *memoryLimitTuner) updateSoftLimit() {
 	if os.Getenv("GOMEMLIMIT") != "" {
 		return
 	}
-	if m.looks%cgroupLooks == 0 {
-		// A known limit outlasts a failed read, because a storm of clients can use up the descriptors and the memory together.
-		if bytes, err := m.readCgroup(); err == nil || errors.Is(err, memlimit.ErrNoLimit) {
+	if m.ticks%cgroupRereadTicks == 0 {
+		// A failed read keeps the last known limit, because a storm of clients can use up the file descriptors and the memory together.
+		if bytes, err := m.readCgroupLimit(); err == nil || errors.Is(err, memlimit.ErrNoLimit) {
 			m.cgroupBytes = bytes
 		}
 	}
-	m.looks++
+	m.ticks++
 	limit := int64(math.MaxInt64)
 	if m.cgroupBytes > 0 {
-		limit = softLimit(m.cgroupBytes, neededByRuntime())
+		limit = softMemoryLimit(m.cgroupBytes, uncollectableBytes())
 	}
-	if limit != m.toldBytes {
-		m.toldBytes = limit
+	if limit != m.appliedLimitBytes {
+		m.appliedLimitBytes = limit
 		debug.SetMemoryLimit(limit)
 	}
 }
 
-// softLimit leaves a fifth of the cgroup to the program's code and the kernel's socket buffers. It gives way when the process needs more:
-// a collector that cannot reach its limit runs without a pause, and would slow all clients down while it frees nothing.
-func softLimit(cgroupBytes, neededBytes uint64) int64 {
-	least := neededBytes + max(neededBytes/10, limitStep)
-	least += limitStep - least%limitStep
+// softMemoryLimit returns four fifths of the cgroup's limit, which leaves the rest to the program's code and the kernel's socket buffers.
+// It returns more if neededBytes and some headroom do not fit. A garbage collector that cannot get below its limit runs continuously, and
+// would slow all clients down while it frees nothing.
+func softMemoryLimit(cgroupBytes, neededBytes uint64) int64 {
+	least := neededBytes + max(neededBytes/10, memoryLimitStepBytes)
+	least += memoryLimitStepBytes - least%memoryLimitStepBytes
 	return int64(min(max(cgroupBytes/5*4, least), math.MaxInt64))
 }
 
-// neededByRuntime is the part of Go's memory that no collection would free, in bytes.
-func neededByRuntime() uint64 {
+// uncollectableBytes is the part of Go's memory that no collection would free, in bytes.
+func uncollectableBytes() uint64 {
 	samples := []metrics.Sample{
 		{Name: "/memory/classes/total:bytes"},
 		{Name: "/memory/classes/heap/released:bytes"},

@@ -12,12 +12,12 @@ import (
 
 func TestMemoryLimitFollowsTheCgroup(t *testing.T) {
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(7 << 30))
-	var limit memoryLimit
+	var limit memoryLimitTuner
 	var readError error
 	under := func(cgroupBytes uint64) int64 {
-		limit.readCgroup = func() (uint64, error) { return cgroupBytes, readError }
-		for range cgroupLooks {
-			limit.look()
+		limit.readCgroupLimit = func() (uint64, error) { return cgroupBytes, readError }
+		for range cgroupRereadTicks {
+			limit.updateSoftLimit()
 		}
 		return debug.SetMemoryLimit(-1)
 	}

@@ -34,14 +34,14 @@ constants and comments.
 // docs/metrics.md has each metric of the code. /metrics, the alerts and the dashboard name no other.
 func TestMetricsPage(t *testing.T) {
 	s, _ := member(t, "a", 1, fmt.Sprintf("127.0.0.1:%d", free(t)), "127.0.0.1:1")
-	collector := metrics.NewCollector(web.Source(s, nil), 0, nil)
+	collector := metrics.NewCollector(web.MetricsSource(s, nil), 0, nil)
 	var rows []string
 	stems := map[string]bool{}
-	for _, f := range append(web.Source(s, nil)(t.Context()), collector.Own(1, 0)...) {
+	for _, f := range append(web.MetricsSource(s, nil)(t.Context()), collector.Own(1, 0)...) {
 		kind := map[metrics.Type]string{metrics.Counter: "counter", metrics.Gauge: "gauge", metrics.Distribution: "histogram"}[f.Type]
 		rows = append(rows, fmt.Sprintf("| `%s` | %s | %s | %s |\n", metrics.Prefix+f.Name, kind, strings.Join(f.Labels, ", "), f.Help))
 		stem := metrics.Prefix + strings.TrimSuffix(f.Name, "_total")
-		if stems[stem] && !slices.Contains(metrics.NotInOpenMetrics, stem) {
+		if stems[stem] && !slices.Contains(metrics.OmittedFromOpenMetrics, stem) {
 			t.Errorf("OpenMetrics would have two families %s", stem)
 		}
 		stems[stem] = true

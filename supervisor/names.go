@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"fencepost/actors/admin/survey"
+	"fencepost/actors/admin/introspect"
 	"fencepost/actors/lane"
 	"fencepost/internal/config"
 	"fencepost/internal/dns"
@@ -18,7 +18,7 @@ import (
 func watchNames(s *Fencepost) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	guard.Loop(ctx.Done(), func() {
+	guard.GoRestartOnPanic(ctx.Done(), func() {
 		select {
 		case <-s.stopped:
 			cancel()
@@ -26,13 +26,13 @@ func watchNames(s *Fencepost) {
 		}
 	})
 	for tick := time.Tick(time.Second); ; {
-		dns.Default.SetMaxTTL(s.Config().Fencepost.DNSMaxTTL)
+		dns.DefaultCache.SetMaxAgeAfterNotFound(s.Config().Fencepost.DNSMaxTTL)
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick:
 		}
-		names, changes := resolveNames(ctx, s.Config(), s.Names(), dns.Default.Refresh)
+		names, changes := resolveNames(ctx, s.Config(), s.WatchedHostNames(), dns.DefaultCache.LookupUncached)
 		s.names.Store(names)
 		for _, m := range changes {
 			for _, p := range s.tree.lanes {
@@ -43,13 +43,13 @@ func watchNames(s *Fencepost) {
 }
 
 // resolveNames repeats the lookups that are due, all at once. A failed one changes nothing: open connections outlive a resolver's outage.
-func resolveNames(ctx context.Context, cfg *config.Config, old map[string]survey.Name,
-	lookup func(ctx context.Context, name string) ([]netip.Addr, error)) (names map[string]survey.Name, changes []*lane.Resolved) {
-	names = map[string]survey.Name{}
+func resolveNames(ctx context.Context, cfg *config.Config, old map[string]introspect.DNSAnswer,
+	lookup func(ctx context.Context, name string) ([]netip.Addr, error)) (names map[string]introspect.DNSAnswer, changes []*lane.Resolved) {
+	names = map[string]introspect.DNSAnswer{}
 	for _, s := range cfg.Shards {
 		for _, h := range s.Hosts {
 			name, _ := h.HostPort()
-			if _, err := netip.ParseAddr(name); err != nil && !s.HasRoles() && !strings.HasPrefix(name, "/") {
+			if _, err := netip.ParseAddr(name); err != nil && !s.IsMonitored() && !strings.HasPrefix(name, "/") {
 				names[name] = old[name]
 			}
 		}
@@ -62,7 +62,7 @@ func resolveNames(ctx context.Context, cfg *config.Config, old map[string]survey
 	var answers []*answer
 	var lookups guard.Group
 	for name, n := range names {
-		if !time.Now().Before(n.Until) {
+		if !time.Now().Before(n.NextLookup) {
 			a := &answer{name: name}
 			answers = append(answers, a)
 			lookups.Go(func() { a.addrs, a.err = lookup(ctx, name) })
@@ -79,14 +79,14 @@ func resolveNames(ctx context.Context, cfg *config.Config, old map[string]survey
 			n.Addrs = a.addrs
 			changes = append(changes, &lane.Resolved{Name: a.name, Addrs: a.addrs})
 		}
-		n.Until = time.Now().Add(cfg.Fencepost.DNSMaxTTL)
+		n.NextLookup = time.Now().Add(cfg.Fencepost.DNSMaxTTL)
 		names[a.name] = n
 	}
 	return names, changes
 }
 
-// Names implements admin.Operations.
-func (s *Fencepost) Names() map[string]survey.Name {
-	names, _ := s.names.Load().(map[string]survey.Name)
+// WatchedHostNames implements admin.ProcessControl.
+func (s *Fencepost) WatchedHostNames() map[string]introspect.DNSAnswer {
+	names, _ := s.names.Load().(map[string]introspect.DNSAnswer)
 	return names
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/actors/admin/survey"
+	"fencepost/actors/admin/introspect"
 	"fencepost/actors/lane"
 	"fencepost/internal/config"
 )
@@ -16,7 +16,7 @@ import (
 func TestResolveNames(t *testing.T) {
 	t.Parallel()
 	cfg := &config.Config{Shards: map[string]*config.Shard{"s": {Hosts: []config.Host{{Addr: "db:1", Role: config.RoleAny}, {Addr: "10.0.0.9:1", Role: config.RoleAny}}}}}
-	var names map[string]survey.Name
+	var names map[string]introspect.DNSAnswer
 	var told []string
 	for _, answer := range []string{"10.0.0.1", "::ffff:10.0.0.1", "fails", "10.0.0.2", "10.0.0.3"} {
 		if answer == "10.0.0.2" {

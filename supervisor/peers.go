@@ -11,7 +11,7 @@ import (
 	"fencepost/cluster"
 	"fencepost/internal/config"
 	"fencepost/internal/guard"
-	"fencepost/internal/seldom"
+	"fencepost/internal/loglimit"
 	"fencepost/internal/tlsconf"
 	"fencepost/internal/wire"
 )
@@ -26,7 +26,7 @@ func (s *Fencepost) firstPeerID() uint16 {
 func (s *Fencepost) forwardCancel(peer uint16, key wire.CancelKey, done func()) {
 	cfg := s.config.Load()
 	p := cfg.Peers[int(peer)]
-	if p == nil && s.inFleet(&cluster.CancelFor{PeerID: uint32(peer), Key: cancelkey.Bytes(key), Done: done}) {
+	if p == nil && s.inFleet(&cluster.CancelFor{PeerID: uint32(peer), Key: cancelkey.Encode(key), Done: done}) {
 		return
 	}
 	secured := s.serverTLS.ofPeers()[int(peer)] // nil for a moment during the reload that adds the peer
@@ -49,7 +49,7 @@ func (s *Fencepost) forwardCancel(peer uint16, key wire.CancelKey, done func()) 
 	if started {
 		return
 	}
-	if _, due := to.drops.Due(time.Now()); due {
+	if _, due := to.drops.ShouldLog(time.Now()); due {
 		s.log.Warn().Int("peer_id", p.ID).Str("addr", p.Addr).Int("limit", share).Msg("cancel requests are dropped: too many wait for this peer")
 	}
 }
@@ -60,7 +60,7 @@ const minPeerShare = 16
 // toPeer counts the cancel requests for one peer.
 type toPeer struct {
 	passing
-	drops seldom.Shared
+	drops loglimit.SyncLimiter
 }
 
 // passing bounds the cancel requests on their way to other processes. They need no valid key, and the listener's budget does not
@@ -85,11 +85,11 @@ func (p *passing) start(limit int, done, pass func()) bool {
 type peerAddr string
 
 func (a peerAddr) Network() string {
-	network, _ := config.Host{Addr: string(a)}.Endpoint()
+	network, _ := config.Host{Addr: string(a)}.DialAddress()
 	return network
 }
 
 func (a peerAddr) String() string {
-	_, addr := config.Host{Addr: string(a)}.Endpoint()
+	_, addr := config.Host{Addr: string(a)}.DialAddress()
 	return addr
 }

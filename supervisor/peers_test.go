@@ -40,7 +40,7 @@ addr = %q
 	}
 	var log logged
 	s := try.Get(Start(try.Get(config.Parse("fencepost.toml", text)), "test", zerolog.New(&log)))
-	defer func() { silent.Close(); s.Shutdown(admin.Immediate); _ = s.Wait() }()
+	defer func() { silent.Close(); s.Shutdown(admin.ShutdownImmediate); _ = s.Wait() }()
 	var ended atomic.Int32
 	key := wire.CancelKey{Secret: make([]byte, 4)}
 	for range maxCancelling/peers + 3 {

@@ -29,11 +29,11 @@ const (
 type predecessor struct {
 	socket  atomic.Pointer[net.UnixAddr] // nil: there is none, or it has ended
 	passing passing
-	pid     int // set before others.before
+	pid     int // set before peerProcesses.predecessor
 }
 
 // lives reports whether the process may be there still.
-func (l lingerer) lives() bool {
+func (l lingeringProcess) lives() bool {
 	c, err := net.DialUnix(passBackNetwork, nil, &net.UnixAddr{Name: l.Socket})
 	if err == nil {
 		defer c.Close()
@@ -44,7 +44,7 @@ func (l lingerer) lives() bool {
 
 // cancel passes a key back on a goroutine, and calls done within limit. Without a predecessor it only returns false.
 func (p *predecessor) cancel(key wire.CancelKey, limit time.Duration, done func()) bool {
-	return p.passBack(&cluster.CancelFor{Key: cancelkey.Bytes(key), Answer: func([]byte) {}, Done: done}, limit)
+	return p.passBack(&cluster.CancelFor{Key: cancelkey.Encode(key), Answer: func([]byte) {}, Done: done}, limit)
 }
 
 // passBack is cancel for any request. A predecessor that turns out to have ended gives no Answer.
@@ -84,7 +84,7 @@ func takeCancelsBack(s *Fencepost, successor io.Writer) {
 		s.log.Warn().Err(err).Msg("cancel requests no longer reach this process")
 		return
 	}
-	s.others.passBack.Store(ln)
+	s.peerProcesses.cancelListener.Store(ln)
 	_, _ = io.WriteString(successor, ln.Addr().String()) // it may have ended
 	guard.Go(guard.LogOnly, func() { <-s.stopped; _ = ln.Close() })
 	serve := func(c *net.UnixConn) {
@@ -99,14 +99,14 @@ func takeCancelsBack(s *Fencepost, successor io.Writer) {
 		answer := func(reply []byte) { _, _ = c.Write(reply) } // One small packet does not block.
 		s.system.Root.Send(s.tree.cancel, &cluster.CancelFor{Key: key[:n], Answer: answer, Done: func() { _ = c.Close() }})
 	}
-	guard.Loop(s.stopped, func() { acceptEach(ln, serve) })
+	guard.GoRestartOnPanic(s.stopped, func() { acceptEach(ln, serve) })
 }
 
 // acceptEach serves one connection after the other until ln is closed.
 func acceptEach(ln *net.UnixListener, serve func(*net.UnixConn)) {
 	for {
 		if c, err := ln.AcceptUnix(); err == nil {
-			if guard.Run(func() { serve(c) }) != nil {
+			if guard.CatchPanic(func() { serve(c) }) != nil {
 				_ = c.Close()
 			}
 		} else if errors.Is(err, net.ErrClosed) {

@@ -12,28 +12,30 @@ import (
 	"fencepost/internal/role"
 )
 
-// This file gathers what package readiness decides by. A member that has all its primaries asks nobody, unless it is stopping.
+// This file gathers the inputs for package readiness. A member that has all its primaries does not query the other members, unless it is
+// stopping.
 
 const (
-	// readinessPeriod is how often a member judges its own readiness, and how often a stopping one judges that of the others.
+	// readinessPeriod is how often a member decides its own readiness, and how often a stopping member checks the readiness of the other
+	// members.
 	readinessPeriod = time.Second
-	// reportDelay is how much older than role_check_interval another member's last check of its primary may be.
-	reportDelay = 4 * time.Second
+	// maxHostReportDelay is added to role_check_interval to give the age at which another member's check of a host no longer counts.
+	maxHostReportDelay = 4 * time.Second
 )
 
-// Readiness implements admin.Operations.
-func (s *Fencepost) Readiness() readiness.Verdict {
+// Readiness returns the latest decision on which clients should go to another member. It implements introspect.Process.
+func (s *Fencepost) Readiness() readiness.RedirectDecision {
 	if v := s.tree.frontendDeps.Readiness.Load(); v != nil {
 		return *v
 	}
-	return readiness.Verdict{}
+	return readiness.RedirectDecision{}
 }
 
-// watchReadiness renews the verdict until the process ends.
+// watchReadiness recomputes this member's readiness every readinessPeriod, until the process ends.
 func (s *Fencepost) watchReadiness() {
 	current := &s.tree.frontendDeps.Readiness
 	defer current.Store(nil) // After a panic, an old verdict must not keep clients away.
-	var watch readiness.Watch
+	var watch readiness.LocalLossDetector
 	every := time.Tick(readinessPeriod)
 	for {
 		select {
@@ -41,85 +43,87 @@ func (s *Fencepost) watchReadiness() {
 			return
 		case <-every:
 			earlier := s.Readiness()
-			verdict := s.judgeReadiness(&watch)
+			verdict := s.decideReadiness(&watch)
 			current.Store(&verdict)
-			s.logReadiness(earlier, verdict)
+			s.logReadinessChange(earlier, verdict)
 		}
 	}
 }
 
-func (s *Fencepost) judgeReadiness(watch *readiness.Watch) readiness.Verdict {
-	lacking := slices.DeleteFunc(s.Shards(), func(ref ask.ShardRef) bool { return !ref.Reach.LostPrimary })
+func (s *Fencepost) decideReadiness(watch *readiness.LocalLossDetector) readiness.RedirectDecision {
+	lacking := slices.DeleteFunc(s.Shards(), func(ref ask.ShardRef) bool { return !ref.Availability.LostPrimary })
 	var fleet cluster.Description
 	if len(lacking) > 0 {
 		fleet = s.describeFleet()
 	}
-	reports := s.recentReports(fleet.Evidence)
-	var losses []readiness.Loss
+	reports := s.recentHostReports(fleet.Evidence)
+	var losses []readiness.PrimaryLoss
 	for _, ref := range lacking {
-		losses = append(losses, readiness.Loss{Shard: ref.Name, Heard: ref.Reach.Heard, SeenByOthers: reports.lastOfPrimary(ref.Name)})
+		losses = append(losses, readiness.PrimaryLoss{Shard: ref.Name, LastAnswerAt: ref.Availability.Heard, SeenByOthersAt: reports.lastPrimaryCheckAt(ref.Name)})
 	}
-	lost := watch.Step(time.Now(), losses)
+	lost := watch.Update(time.Now(), losses)
 	if len(lost) == 0 {
-		return readiness.Verdict{}
+		return readiness.RedirectDecision{}
 	}
 
-	// A stopping member offers something only while it serves alone. The checks of an older version do not show that it is stopping.
-	inferOffer := func(boot string) readiness.Offer {
+	// inferOffer guesses what a member can serve if its version cannot say so. That member's host checks do not show whether it is
+	// stopping, so the list of members decides that. A stopping member is taken to offer nothing, although it may be serving alone.
+	inferOffer := func(boot string) readiness.ServiceOffer {
 		isStopping := func(m cluster.MemberRow) bool { return m.Boot == boot && m.Draining }
 		if slices.ContainsFunc(fleet.Members, isStopping) {
-			return readiness.Offer{}
+			return readiness.ServiceOffer{}
 		}
-		return reports.offerOf(boot)
+		return reports.inferServiceOffer(boot)
 	}
-	offers := admin.AskOffers(context.Background(), s, inferOffer)
-	var own readiness.Offer
+	offers := admin.AskReadinessOffers(context.Background(), s, inferOffer)
+	var own readiness.ServiceOffer
 	var knowsOwn bool
-	var neighbours []readiness.Neighbour
+	var neighbours []readiness.Peer
 	for _, m := range fleet.Members {
 		if m.Self {
 			own, knowsOwn = offers[m.Boot]
 		} else {
-			neighbours = append(neighbours, readiness.Neighbour{Name: m.Member, Offer: offers[m.Boot]})
+			neighbours = append(neighbours, readiness.Peer{Name: m.Member, ServiceOffer: offers[m.Boot]})
 		}
 	}
 	if !knowsOwn {
-		return readiness.Verdict{}
+		return readiness.RedirectDecision{}
 	}
 	return readiness.Decide(own, lost, neighbours)
 }
 
-// findUnreadyMembers returns the boot identifiers of the members that cannot take this one's clients. Their present /readyz would not tell:
-// a member that has lost a primary becomes ready when its last better neighbour sends clients away, but it serves them no better for that.
+// findUnreadyMembers returns the boot identifiers of the members that cannot take the clients of this stopping member. It judges them as if
+// no member were draining, because their current /readyz would mislead. A member that has lost a primary reports ready as soon as no other
+// member can serve more than it can, although it serves clients no better than before.
 func (s *Fencepost) findUnreadyMembers(ctx context.Context) (unready []string) {
-	offers := admin.AskOffersOfStayingMembers(ctx, s)
-	var members []readiness.Neighbour
+	offers := admin.AskReadinessOffersIgnoringDrain(ctx, s)
+	var members []readiness.Peer
 	for boot, offer := range offers {
-		members = append(members, readiness.Neighbour{Name: boot, Offer: offer})
+		members = append(members, readiness.Peer{Name: boot, ServiceOffer: offer})
 	}
 	for _, m := range members {
-		if !m.IsReadyBeside(members) {
+		if !m.IsReadyAmong(members) {
 			unready = append(unready, m.Name)
 		}
 	}
 	return unready
 }
 
-// hostReports are other members' checks of hosts.
+// hostReports are the results of the other members' checks of hosts.
 type hostReports []cluster.EvidenceRow
 
-func (s *Fencepost) recentReports(all []cluster.EvidenceRow) (recent hostReports) {
+func (s *Fencepost) recentHostReports(all []cluster.EvidenceRow) (recent hostReports) {
 	shards := s.Config().Shards
 	for _, r := range all {
 		shard := shards[r.Shard]
-		if !r.Self && shard != nil && r.Age < shard.RoleCheckInterval+reportDelay {
+		if !r.Self && shard != nil && r.Age < shard.RoleCheckInterval+maxHostReportDelay {
 			recent = append(recent, r)
 		}
 	}
 	return recent
 }
 
-func (all hostReports) lastOfPrimary(shard string) (last time.Time) {
+func (all hostReports) lastPrimaryCheckAt(shard string) (last time.Time) {
 	for _, r := range all {
 		if r.Shard == shard && r.Elected && r.Observation.Asked.After(last) {
 			last = r.Observation.Asked
@@ -128,8 +132,8 @@ func (all hostReports) lastOfPrimary(shard string) (last time.Time) {
 	return last
 }
 
-// offerOf infers what a member can serve from its checks. They do not show a pause.
-func (all hostReports) offerOf(boot string) (o readiness.Offer) {
+// inferServiceOffer infers from a member's host checks what that member can serve. The checks do not show whether the member is paused.
+func (all hostReports) inferServiceOffer(boot string) (o readiness.ServiceOffer) {
 	for _, r := range all {
 		switch {
 		case r.Boot != boot:
@@ -142,12 +146,12 @@ func (all hostReports) offerOf(boot string) (o readiness.Offer) {
 	return o
 }
 
-func (s *Fencepost) logReadiness(was, is readiness.Verdict) {
-	sameShard := func(a, b readiness.Detour) bool { return a.Shard == b.Shard }
+func (s *Fencepost) logReadinessChange(was, is readiness.RedirectDecision) {
+	sameShard := func(a, b readiness.ShardRedirect) bool { return a.Shard == b.Shard }
 	switch {
 	case was.Unready == is.Unready && slices.EqualFunc(was.Detours, is.Detours, sameShard):
 	case len(is.Detours) > 0:
-		s.log.Warn().Strs("reasons", is.Reasons()).Bool("ready", !is.Unready).Msg("logins are sent to other members")
+		s.log.Warn().Strs("reasons", is.RedirectReasons()).Bool("ready", !is.Unready).Msg("logins are sent to other members")
 	default:
 		s.log.Info().Msg("logins are no longer sent to other members")
 	}

@@ -21,11 +21,11 @@ func (s *Fencepost) refresh() {
 	tried := "" // once: what is wrong is logged, and looked at again when it has changed
 	seen := ""  // at the last look: a file is read when it has stopped changing, since half of a list is a valid list too
 	var crowds crowds
-	var departures departures
-	gc := collector{percent: calmPercent, isInFleet: s.Config().Fleet != nil}
-	limit := memoryLimit{readCgroup: memlimit.FromCgroup}
+	var departures memoryReleaseTrigger
+	gc := gcTuner{gcPercent: baseGCPercent, isInFleet: s.Config().Fleet != nil}
+	limit := memoryLimitTuner{readCgroupLimit: memlimit.FromCgroup}
 	for {
-		limit.look()
+		limit.updateSoftLimit()
 		select {
 		case <-s.stopped:
 			return
@@ -33,17 +33,17 @@ func (s *Fencepost) refresh() {
 		}
 		arrived, clients := int64(s.ids.Load()), s.clients.Load()
 		departed := arrived - clients
-		gc.look(departed)
-		largeClientsLeft := departures.settled(departed) && departures.mayFreeMuch(clients, heldByHeap())
+		gc.adjustGCPercent(departed)
+		largeClientsLeft := departures.disconnectsJustPaused(departed) && departures.isReleaseWorthwhile(clients, heapBytesFromOS())
 		if crowds.passed(arrived+departed) || largeClientsLeft {
 			debug.FreeOSMemory()
-			departures.returned(clients, heldByHeap())
+			departures.recordRelease(clients, heapBytesFromOS())
 		}
 		if now := s.config.Load().Changed(); now != seen {
 			seen = now
 		} else if now == "" { // The files are those in force, perhaps because an old one was put back.
 			tried = ""
-			s.refused.noteWatch(nil)
+			s.refused.recordWatchedFilesResult(nil)
 		} else if now != tried {
 			tried = now
 			_ = s.apply("files of the settings were read again", s.readWatchedFiles) // logged
@@ -53,7 +53,7 @@ func (s *Fencepost) refresh() {
 
 func (s *Fencepost) readWatchedFiles() (*config.Config, error) {
 	loaded, err := s.config.Load().Again()
-	s.refused.noteWatch(err)
+	s.refused.recordWatchedFilesResult(err)
 	return loaded, err
 }
 

@@ -9,20 +9,20 @@ import (
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/health"
-	"fencepost/cluster/roll"
+	"fencepost/cluster/membership"
 	"fencepost/internal/config"
 )
 
-// handles makes the handles of shards; those that are there already are kept. A shard whose hosts get roles, or lose
+// shardHandles returns a handle for each shard of cfg, and reuses the handles of running shards. A shard whose hosts get roles, or lose
 // them, or whose one host without a role is another one, is a new shard.
-func (s *Fencepost) handles(cfg *config.Config) map[string]*shard.Shard {
+func (s *Fencepost) shardHandles(cfg *config.Config) map[string]*shard.Shard {
 	now := map[string]*shard.Shard{}
 	for name, c := range cfg.Shards {
 		old := s.shards[name]
 		switch {
-		case c.HasRoles() && old != nil && !old.View().Static:
+		case c.IsMonitored() && old != nil && !old.View().Static:
 			now[name] = old
-		case c.HasRoles():
+		case c.IsMonitored():
 			now[name] = shard.NewShard(name)
 		case old != nil && old.View().Static && old.View().Elected == staticHost(c):
 			now[name] = old
@@ -30,13 +30,18 @@ func (s *Fencepost) handles(cfg *config.Config) map[string]*shard.Shard {
 			now[name] = shard.NewStatic(name, staticHost(c))
 		}
 	}
-	s.bequeath(cfg, now)
-	s.keys.follow(cfg.Shards, now)
 	return now
 }
 
-var roles = map[config.Role]election.Role{"": election.Auto, config.RoleAuto: election.Auto, config.RolePrimary: election.Primary,
-	config.RoleReplica: election.Replica, config.RoleAny: election.Any}
+// replaceShards makes next the shards of the process. New shards first inherit the records of the old ones, so that no floor is forgotten.
+func (s *Fencepost) replaceShards(cfg *config.Config, next map[string]*shard.Shard) {
+	s.passStateToNewShards(cfg, next)
+	s.keys.follow(cfg.Shards, next)
+	s.shards = next
+}
+
+var roles = map[config.Role]election.HostRole{"": election.RoleAuto, config.RoleAuto: election.RoleAuto, config.RolePrimary: election.RolePrimary,
+	config.RoleReplica: election.RoleReplica, config.RoleAny: election.RoleAny}
 
 var balances = map[config.Balance]shard.Balance{config.BalanceLeastWaiting: shard.LeastWaiting, config.BalanceRoundRobin: shard.RoundRobin,
 	config.BalanceRandom: shard.Random}
@@ -51,7 +56,7 @@ func shardSettings(s *Fencepost, cfg *config.Config, c *config.Shard) shard.Sett
 		e.TwoWriters = election.Refuse
 	}
 	if c.OnPromotion == config.PromotionHold {
-		e.OnPromotion = election.Hold
+		e.OnPromotion = election.HoldOnPromotion
 	}
 	h.UnhealthyAfter, h.DisconnectRatio, h.MinTime = c.UnhealthyAfter, c.FailoverDisconnectRatio, c.FailoverMinTime
 	st := shard.Settings{User: user, Source: s.keys.source(c.Name, user, password), Database: dbname, Otherwise: cfg.MonitorDatabases(c, shard.MaxOtherwise),
@@ -72,9 +77,9 @@ func (t *tree) spawnShard(ctx actor.Context, sh *shard.Shard) {
 	c := shard.ActorConfig{Shard: sh, Observer: t.s.boot, Fleet: t.fleet, Log: t.s.log, Tracer: t.s.tracer, Lanes: func() []*actor.PID { return t.lanes }}
 	c.Room = t.s.room
 	if t.fleet != nil {
-		c.Mark = roll.MarkOf(t.s.sockets.fleet.Boot)
+		c.Mark = membership.LivenessLockKey(t.s.sockets.fleet.Boot)
 	}
-	if section := cfg.Shards[sh.Name]; section != nil && section.HasRoles() {
+	if section := cfg.Shards[sh.Name]; section != nil && section.IsMonitored() {
 		c.Settings = shardSettings(t.s, cfg, section)
 	}
 	t.spawned++
@@ -105,7 +110,7 @@ func (s *Fencepost) reshard(cfg *config.Config, before map[string]*shard.Shard) 
 		case before[name] != sh, s.tree.shardPID(name) == nil:
 			// The lanes are told next, and must find the actor. If the root fails, it has logged that.
 			_ = s.system.Root.RequestFuture(s.root, spawnShard{sh}, stopLimit).Wait()
-		case section.HasRoles():
+		case section.IsMonitored():
 			s.system.Root.Send(s.tree.shardPID(name), &shard.Configure{Settings: shardSettings(s, cfg, section)})
 		}
 	}

@@ -197,7 +197,7 @@ func (b *sockets) adopt(all []net.Listener, f *config.Fencepost) error {
 			b.unix = append(b.unix, ln)
 		case *net.TCPListener:
 			b.tcp = append(b.tcp, ln)
-			if err := controlInherited(ln, f); err != nil {
+			if err := setInheritedSocketOptions(ln, f); err != nil {
 				return fmt.Errorf("socket activation: %w", err)
 			}
 		default:

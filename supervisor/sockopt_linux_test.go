@@ -96,7 +96,7 @@ func TestNewClientsGetTheReloadedTCPSettings(t *testing.T) {
 			save(`tcp_user_timeout = "5s"`)
 			s := try.Get(Start(try.Get(config.Load(path)), "test", zerolog.Nop()))
 			defer func() {
-				s.Shutdown(admin.Immediate)
+				s.Shutdown(admin.ShutdownImmediate)
 				try.To(s.Wait())
 			}()
 			expect := func(level int, options map[int]int) {

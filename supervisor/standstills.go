@@ -7,7 +7,7 @@ import (
 
 	"fencepost/internal/eventloop"
 	"fencepost/internal/guard"
-	"fencepost/internal/seldom"
+	"fencepost/internal/loglimit"
 	"fencepost/internal/standstill"
 )
 
@@ -25,11 +25,11 @@ func (s *Fencepost) warnOfSlowStart() *time.Timer {
 
 // watching is what the watch over the process does: log lines about standstills and about event loops.
 func (s *Fencepost) watching() standstill.Options {
-	var line seldom.Line
+	var line loglimit.Limiter
 	stuck := make([]bool, len(s.group.Loops()))
 	return standstill.Options{
 		Noticed: func(g standstill.Gap) {
-			if count, due := line.Due(time.Now()); due {
+			if count, due := line.ShouldLog(time.Now()); due {
 				s.log.Warn().Dur("length", g.Length).Dur("machine_asleep", g.Asleep).Int("since_last_line", count).Msg("the process stood still")
 			}
 		},
@@ -41,8 +41,8 @@ func (s *Fencepost) watching() standstill.Options {
 	}
 }
 
-// Delays implements survey.Process.
-func (s *Fencepost) Delays() []standstill.Delay { return s.watch.Delays() }
+// Delays implements introspect.Process.
+func (s *Fencepost) Delays() []standstill.SchedulingDelay { return s.watch.RecentDelays() }
 
 // watchLoop logs when a loop gives no sign of life, with where it is, and when it does again.
 func (s *Fencepost) watchLoop(l eventloop.Loop, now time.Time, stuck *bool) {

@@ -113,7 +113,7 @@ func TestEveryAddressIsServed(t *testing.T) {
 		c.Close()
 	}
 	poll.Await(t, "it joins", func() bool { return joins.Load() > 0 })
-	s.Shutdown(admin.Immediate)
+	s.Shutdown(admin.ShutdownImmediate)
 	if err := s.Wait(); err != nil {
 		t.Error(err)
 	}

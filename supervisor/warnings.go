@@ -17,7 +17,7 @@ func warnOf(log zerolog.Logger, cfg *config.Config, files *descriptors) {
 		log.Warn().Str("setting", w.Key).Str("value", w.Value).Str("at", w.Place(cfg.Path)).Str("rule", w.Rule).Msg("settings: warning")
 	}
 	files.warn(log)
-	if kept := textfile.Kept(); len(kept) > 0 {
+	if kept := textfile.RootCachedPaths(); len(kept) > 0 {
 		log.Warn().Strs("files", kept).Str("hint", "To apply a change to one of them, restart Fencepost, or let its user read the file and reload.").
 			Msg("files that only root can read stay as they were at the start")
 	}

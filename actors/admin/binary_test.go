@@ -12,7 +12,7 @@ import (
 // passes through it, so a value that does not fit its column's type fails the test that shows it.
 func checkBinaryFormat(t *testing.T, answer []byte) {
 	t.Helper()
-	command := &console.Command{Step: console.Execute, Formats: []int16{pgproto3.BinaryFormat}}
+	command := &console.Command{Kind: console.Execute, Formats: []int16{pgproto3.BinaryFormat}}
 	if _, err := reshape(answer, command); err != nil {
 		t.Errorf("the answer has no binary format: %v", err)
 	}

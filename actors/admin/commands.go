@@ -40,8 +40,8 @@ var commands = map[string]command{
 
 	"reconnect_clients": {admin: true, fleet: true, run: reconnectClients},
 
-	"disable": {admin: true, run: disable},
-	"enable":  {admin: true, run: disable},
+	"disable": {admin: true, run: disableOrEnable},
+	"enable":  {admin: true, run: disableOrEnable},
 	"kill":    {admin: true, run: killAll},
 	"suspend": {admin: true, run: suspend},
 
@@ -72,7 +72,7 @@ func (s statement) args() []token { return s.tokens[1:] }
 // cutForce takes WITH FORCE out of a statement. FORCE alone would be the name of a database.
 func (s statement) cutForce() statement {
 	for i := 1; i+1 < len(s.tokens); i++ {
-		if s.tokens[i].is("with") && s.tokens[i+1].is("force") {
+		if s.tokens[i].isKeyword("with") && s.tokens[i+1].isKeyword("force") {
 			return statement{text: s.text, tokens: slices.Concat(s.tokens[:i], s.tokens[i+2:]), isForced: true}
 		}
 	}
@@ -84,14 +84,14 @@ func (s statement) argument() (string, *pgerr.Error) {
 	switch args := s.args(); {
 	case len(args) == 0:
 		return "", nil
-	case len(args) == 1 && args[0].name():
+	case len(args) == 1 && args[0].isName():
 		return args[0].text, nil
 	}
 	return "", pgerr.ConsoleSyntax(s.text)
 }
 
 func nothing(tag string) func(*execution, statement) error {
-	return func(x *execution, _ statement) error { return x.done(tag) }
+	return func(x *execution, _ statement) error { return x.sendCommandComplete(tag) }
 }
 
 // database is the database a verb is for, "" for all of them.
@@ -108,7 +108,7 @@ func (x *execution) database(s statement, doing string) (string, error) {
 	case config.IsConsole(name):
 		return "", pgerr.ConsoleError("cannot " + doing + " admin db: " + name)
 	}
-	if _, ok := x.ops.Config().Database(name); !ok && !x.c.orders.IsPaused(name) {
+	if _, ok := x.ops.Config().Database(name); !ok && !x.c.orders.HasOwnPause(name) {
 		return "", pgerr.ConsoleError("no such database: " + name)
 	}
 	return name, nil

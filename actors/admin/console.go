@@ -10,93 +10,99 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/admin/ask"
+	"fencepost/actors/admin/introspect"
 	"fencepost/actors/admin/orders"
 	"fencepost/actors/admin/show"
-	"fencepost/actors/admin/survey"
 	"fencepost/actors/frontend"
 	"fencepost/actors/frontend/console"
 	"fencepost/actors/lane"
-	"fencepost/actors/strategy"
 	"fencepost/cluster"
 	"fencepost/internal/guard"
+	"fencepost/internal/loglimit"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/safetext"
-	"fencepost/internal/seldom"
+	"fencepost/internal/supervision"
 	"fencepost/internal/wire"
 )
 
-// Console is the admin actor: it answers Commands, one Answer each, and keeps the samples behind the averages of SHOW
-// STATS. Receive never blocks: each command runs on a goroutine that ends with its answer, at the latest when the actor
-// stops; a session has one command at a time. What the console knows survives a restart of the actor.
+// Console is the admin actor. It answers each console.Command with a console.Answer, and keeps the samples from which SHOW STATS computes
+// its averages.
+//
+// Receive never blocks. Each command runs on its own goroutine, which ends when it has sent the answer, and at the latest when the actor
+// stops. A session runs one command at a time. The console's state survives a restart of the actor.
 type Console struct {
-	// Sampled gets each sample too, on any goroutine; it may be nil, and is set before the actor starts.
-	Sampled func(at time.Time, all []*survey.Pool)
-	// Renewed gets the arguments of a RenewVerb, and Killed the database of a KILL, "" for all. They are like Sampled, and may block.
-	Renewed func(args []string)
-	Killed  func(database string)
-	// HeardOfDDL is like Renewed for a DDLVerb.
-	HeardOfDDL func(args []string)
-	// Changed is called after each command that may have changed something. It is like Sampled.
-	Changed func()
+	// OnStatsSample receives each statistics sample. It may be nil, must be set before the actor starts, and may be called on any
+	// goroutine.
+	OnStatsSample func(at time.Time, all []*introspect.PoolStatus)
+	// OnMemberRenewRequest receives the arguments of a RenewConnectionsVerb request. OnKill receives the database of a KILL command, or ""
+	// for all databases. Both may be nil, must be set before the actor starts, may be called on any goroutine, and may block.
+	OnMemberRenewRequest func(args []string)
+	OnKill               func(database string)
+	// OnMemberDDL receives the arguments of a ReportDDLVerb request. The rules for OnMemberRenewRequest apply to it too.
+	OnMemberDDL func(args []string)
+	// OnAdminCommand is called after each command that is marked admin in the table of commands, even if it has failed. SET and RESET
+	// QUERIES are not marked. The rules for OnStatsSample apply to it too.
+	OnAdminCommand func()
 
-	ops      Operations
-	log      zerolog.Logger
-	commands map[string]command // the commands, which reach back to here
-	disabled *sync.Map
-	orders   *orders.Orders
-	stats    show.History
+	ops               ProcessControl
+	log               zerolog.Logger
+	commands          map[string]command // the global table; referring to it directly would be an initialization cycle
+	disabledDatabases *sync.Map
+	orders            *orders.Orders
+	stats             show.StatsHistory
 
-	// Of the actor alone.
-	self   *actor.PID
-	ctx    context.Context // ends when the actor stops
-	cancel context.CancelFunc
-	timer  *time.Timer
-	gen    uint64 // of the timer: a tick of an older one is dropped
+	// Only the actor itself uses this group of fields. The goroutines of commands must not.
+	self            *actor.PID
+	ctx             context.Context // ends when the actor stops
+	cancel          context.CancelFunc
+	sampleTimer     *time.Timer
+	timerGeneration uint64 // identifies sampleTimer; an older timer's messages are dropped
 
-	// mu guards what follows. Nothing that can block is done while it is held.
-	mu      sync.Mutex
-	running map[string]context.CancelCauseFunc
+	// mu guards cancelBySession and fullPoolLogLimits. Nothing that can block is done while it is held.
+	mu              sync.Mutex
+	cancelBySession map[string]context.CancelCauseFunc
 
-	crowdLines map[lane.PoolKey]seldom.Line
+	fullPoolLogLimits map[lane.PoolKey]loglimit.Limiter
 
-	failures seldom.Shared // of commands and operations that have panicked
+	panicLogLimit loglimit.SyncLimiter // limits the log lines about panics in commands and members' requests
 }
 
-// NewConsole makes the console of a process. disabled are the databases that take no new clients, by name: DISABLE and ENABLE change them.
-func NewConsole(ops Operations, log zerolog.Logger, disabled *sync.Map) *Console {
-	c := &Console{ops: ops, log: log, disabled: disabled, commands: commands, running: map[string]context.CancelCauseFunc{}}
-	c.orders = orders.New(ops, log, c.statement)
+// NewConsole returns the console of a process. The parameter disabled has a key for each database that accepts no new clients. DISABLE and
+// ENABLE change that map.
+func NewConsole(ops ProcessControl, log zerolog.Logger, disabled *sync.Map) *Console {
+	c := &Console{ops: ops, log: log, disabledDatabases: disabled, commands: commands, cancelBySession: map[string]context.CancelCauseFunc{}}
+	c.orders = orders.New(ops, log, c.runFleetStatement)
 	return c
 }
 
-// Orders returns the part of the console that carries out orders.
+// Orders returns the part of the console that carries out PAUSE, SWITCHOVER and similar commands.
 func (c *Console) Orders() *orders.Orders { return c.orders }
 
 // Receive implements actor.Actor.
 func (c *Console) Receive(ctx actor.Context) {
-	life := c.ctx
+	actorCtx := c.ctx
 	switch m := ctx.Message().(type) {
 	case *console.Command:
-		guard.Go(func(p *guard.Panic) { c.fail(m, p) }, func() { c.serve(life, m) })
+		guard.Go(func(p *guard.Panic) { c.answerPanickedCommand(m, p) }, func() { c.serveCommand(actorCtx, m) })
 	case *cluster.Operation:
-		guard.Go(func(p *guard.Panic) { c.failOperation(m, p) }, func() { c.operation(life, m) })
-	case *Order:
-		guard.Go(strategy.Owner(ctx), func() { c.order(life, m.Text) })
-	case *console.Login:
-		c.stats.CountLogin()
+		guard.Go(func(p *guard.Panic) { c.answerPanickedRequest(m, p) }, func() { c.serveMemberRequest(actorCtx, m) })
+	case *RunStatementForSignal:
+		guard.Go(supervision.PanicForwarder(ctx), func() { c.runSignalCommand(actorCtx, m.Text) })
+	case *console.LoginOccurred:
+		c.stats.CountConsoleLogin()
 	case *frontend.Crowded:
-		c.crowded(m)
-	case *console.Interrupt:
-		c.interrupt(m.From)
-	case tick:
-		if m.gen == c.gen {
+		c.handleLongWaits(m)
+	case *console.CancelCommand:
+		c.cancelCommand(m.From)
+	case sampleDue:
+		if m.gen == c.timerGeneration {
 			self := c.self
-			guard.Go(c.skipSample(), func() { c.takeSample(life, self, m.gen) })
+			guard.Go(c.skipSampleOnPanic(), func() { c.takeSample(actorCtx, self, m.gen) })
 		}
-	case sampled:
-		if m.gen == c.gen {
-			c.keep(m.sample)
-			c.arm()
+	case sampleTaken:
+		if m.gen == c.timerGeneration {
+			c.storeSample(m.sample)
+			c.scheduleSample()
 		}
 	case *actor.Started:
 		c.start(ctx)
@@ -111,100 +117,101 @@ func (c *Console) Receive(ctx actor.Context) {
 func (c *Console) start(ctx actor.Context) {
 	c.self = ctx.Self()
 	c.ctx, c.cancel = context.WithCancel(context.Background())
-	c.stats.Begin(time.Now())
-	c.arm()
+	c.stats.StartFirstPeriod(time.Now())
+	c.scheduleSample()
 }
 
 func (c *Console) stop() {
-	c.gen++
-	if c.timer != nil {
-		c.timer.Stop()
+	c.timerGeneration++
+	if c.sampleTimer != nil {
+		c.sampleTimer.Stop()
 	}
 	if c.cancel != nil {
 		c.cancel()
 	}
 }
 
-func (c *Console) interrupt(from *actor.PID) {
+func (c *Console) cancelCommand(from *actor.PID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if cancel := c.running[from.Id]; cancel != nil {
+	if cancel := c.cancelBySession[from.Id]; cancel != nil {
 		cancel(ask.ErrInterrupted)
 	}
 }
 
-// serve carries out a command and answers it.
-func (c *Console) serve(ctx context.Context, cmd *console.Command) {
+// serveCommand carries out a command and answers it.
+func (c *Console) serveCommand(ctx context.Context, cmd *console.Command) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	guard.Locked(&c.mu, func() { c.running[cmd.From.Id] = cancel })
-	if cmd.Step != console.Describe {
-		c.stats.CountCommand()
+	guard.WithLock(&c.mu, func() { c.cancelBySession[cmd.From.Id] = cancel })
+	if cmd.Kind != console.Describe {
+		c.stats.CountConsoleCommand()
 	}
 	x := &execution{c: c, ops: c.ops, ctx: ctx, cmd: cmd}
 	began := time.Now()
 	x.run()
-	guard.Locked(&c.mu, func() { delete(c.running, cmd.From.Id) })
-	c.stats.CountAnswer(time.Since(began), len(cmd.Text), x.sent+len(x.out))
-	c.ops.System().Root.Send(cmd.From, &console.Answer{Req: cmd.Req, Bytes: x.out, Step: cmd.Step, Failed: cmd.Step != console.Query && !x.succeeded})
+	guard.WithLock(&c.mu, func() { delete(c.cancelBySession, cmd.From.Id) })
+	c.stats.CountConsoleResponse(time.Since(began), len(cmd.Text), x.flushedBytes+len(x.out))
+	c.ops.System().Root.Send(cmd.From, &console.Answer{Req: cmd.Req, Bytes: x.out, Kind: cmd.Kind, Failed: cmd.Kind != console.Query && !x.succeeded})
 }
 
-// execution is one command on its way to its answer.
+// execution holds the state of one running console command, and collects its answer.
 type execution struct {
 	c   *Console
-	ops Operations
+	ops ProcessControl
 	ctx context.Context
 	cmd *console.Command
 	out []byte
-	// sent is what of the answer went out early.
-	sent int
-	// order is that of a command that was given to the whole fleet; "" for one of a session.
-	order string
-	// succeeded: a step of the extended protocol has ended without an error.
+	// flushedBytes counts the bytes of the answer that Flush has already sent.
+	flushedBytes int
+	// fleetOrderID identifies the fleet-wide command of which this one is a part. It is "" for a command from a session or a signal.
+	fleetOrderID string
+	// succeeded is set when a step of the extended protocol has ended without an error.
 	succeeded bool
 }
 
-// Flush sends what there is of the answer; the rest follows.
+// Flush sends the session the part of the answer that has been collected so far. The rest follows later.
 func (x *execution) Flush() {
-	x.ops.System().Root.Send(x.cmd.From, &console.Answer{Req: x.cmd.Req, Bytes: x.out, More: true})
-	x.sent, x.out = x.sent+len(x.out), nil
+	x.ops.System().Root.Send(x.cmd.From, &console.Answer{Req: x.cmd.Req, Bytes: x.out, HasMore: true})
+	x.flushedBytes = x.flushedBytes + len(x.out)
+	x.out = nil
 }
 
-// notice adds one to the answer.
+// notice adds a NoticeResponse to the answer.
 func (x *execution) notice(text string) { x.Notice(text, "") }
 
-// Notice adds one with a detail.
+// Notice adds a NoticeResponse with a detail field to the answer.
 func (x *execution) Notice(text, detail string) {
-	x.out = wire.AppendNotice(x.out, &pgerr.Error{Code: pgerr.SuccessfulCompletion, Message: safetext.Lines(text), Detail: safetext.Lines(detail)})
+	x.out = wire.AppendNotice(x.out, &pgerr.Error{Code: pgerr.SuccessfulCompletion, Message: safetext.SanitizeLines(text), Detail: safetext.SanitizeLines(detail)})
 }
 
-// Gone reports whether the session that asked has ended.
-func (x *execution) Gone() bool {
+// HasDisconnected reports whether the session that sent the command has ended.
+func (x *execution) HasDisconnected() bool {
 	if x.cmd.From == nil {
-		return false // another member does
+		return false // The command came from a fleet member or a signal, so it has no session.
 	}
 	_, alive := x.ops.System().ProcessRegistry.GetLocal(x.cmd.From.Id)
 	return !alive
 }
 
-// fail answers a command that has panicked.
-func (c *Console) fail(cmd *console.Command, p *guard.Panic) {
-	if count, due := c.failures.Due(time.Now()); due {
+// answerPanickedCommand answers a command that has panicked.
+func (c *Console) answerPanickedCommand(cmd *console.Command, p *guard.Panic) {
+	if count, due := c.panicLogLimit.ShouldLog(time.Now()); due {
 		c.log.Error().Interface("reason", p.Reason).Bytes("stack", p.Stack).Int("count", count).Msg("console command failed")
 	}
-	guard.Locked(&c.mu, func() { delete(c.running, cmd.From.Id) })
+	guard.WithLock(&c.mu, func() { delete(c.cancelBySession, cmd.From.Id) })
 	refusal := wire.AppendError(nil, pgerr.Internal(fmt.Errorf("console: %v", p.Reason)))
-	c.ops.System().Root.Send(cmd.From, &console.Answer{Req: cmd.Req, Bytes: refusal, Step: cmd.Step, Failed: cmd.Step != console.Query})
+	c.ops.System().Root.Send(cmd.From, &console.Answer{Req: cmd.Req, Bytes: refusal, Kind: cmd.Kind, Failed: cmd.Kind != console.Query})
 }
 
-// run carries out the statements of the command up to the first that fails.
+// run executes the command's statements in order, and stops at the first one that fails.
 func (x *execution) run() {
 	statements, err := parse(x.cmd.Text)
 	if err != nil {
 		x.out = wire.AppendError(x.out, err)
 		return
 	}
-	if x.cmd.Step != console.Query {
+	if x.cmd.Kind != console.Query {
 		x.extended(statements)
 		return
 	}
@@ -212,8 +219,8 @@ func (x *execution) run() {
 		x.out = wire.AppendEmptyQueryResponse(x.out)
 	}
 	for _, s := range statements {
-		if err := x.statement(s); err != nil {
-			x.out = wire.AppendError(x.out, ask.AsError(err))
+		if err := x.runStatement(s); err != nil {
+			x.out = wire.AppendError(x.out, ask.ToClientError(err))
 			return
 		}
 	}
@@ -224,38 +231,38 @@ func (x *execution) logCommand(text string) {
 	x.c.log.Info().Str("user", x.cmd.User).Str("command", text).Msg("console command")
 }
 
-func (x *execution) statement(s statement) error {
+func (x *execution) runStatement(s statement) error {
 	do, ok := x.c.commands[s.verb()]
 	switch {
 	case !ok:
 		return pgerr.ConsoleSyntax(s.text)
-	case do.admin && !x.cmd.Admin:
+	case do.admin && !x.cmd.IsAdmin:
 		return pgerr.ConsoleDenied()
 	case do.admin:
 		x.logCommand(s.text)
-		if x.c.Changed != nil {
-			defer x.c.Changed()
+		if x.c.OnAdminCommand != nil {
+			defer x.c.OnAdminCommand()
 		}
 	}
 	if do.force {
 		s = s.cutForce()
 	}
 	switch {
-	case !do.fleet || !s.forFleet():
+	case !do.fleet || !s.hasFleetSuffix():
 		return do.run(x, s)
 	case s.verb() == "forget":
-		return x.command().ForgetFleet(s.args()[0].text, func() error { return x.fleetWide(s) })
+		return x.orderCommand().ForgetShardHistoryOnAllMembers(s.args()[0].text, func() error { return x.runOnAllMembers(s) })
 	}
-	return x.fleetWide(s)
+	return x.runOnAllMembers(s)
 }
 
-// limited is the context for what loops have to answer.
-func (x *execution) limited() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(x.ctx, ask.Limit)
+// withAskTimeout returns a context that bounds the wait for this process's event loops and other actors.
+func (x *execution) withAskTimeout() (context.Context, context.CancelFunc) {
+	return context.WithTimeout(x.ctx, ask.LocalTimeout)
 }
 
-// done ends a statement.
-func (x *execution) done(tag string) error {
+// sendCommandComplete ends a statement by adding CommandComplete to the answer. It always returns nil.
+func (x *execution) sendCommandComplete(tag string) error {
 	x.out = wire.AppendCommandComplete(x.out, tag)
 	return nil
 }

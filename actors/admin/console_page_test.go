@@ -16,10 +16,10 @@ func TestConsolePage(t *testing.T) {
 		t.Fatal(err)
 	}
 	names := []string{"show help", "set", "reset queries"}
-	for name := range show.Tables {
+	for name := range show.TableBuilders {
 		names = append(names, "show "+name)
 	}
-	for name := range show.ScopedTables {
+	for name := range show.ScopedTableBuilders {
 		names = append(names, "show "+name)
 	}
 	for name, c := range commands {

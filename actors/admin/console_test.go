@@ -69,8 +69,8 @@ func TestLoopThatDoesNotAnswer(t *testing.T) {
 				if got := s.answer(); !strings.Contains(got, want) {
 					t.Errorf("answered %s", got)
 				}
-				if took := time.Since(began); took != ask.Limit {
-					t.Errorf("answered after %v, not %v", took, ask.Limit)
+				if took := time.Since(began); took != ask.LocalTimeout {
+					t.Errorf("answered after %v, not %v", took, ask.LocalTimeout)
 				}
 			})
 		})
@@ -134,7 +134,7 @@ func TestPauseEnds(t *testing.T) {
 	}{
 		"by RESUME": {func(p *process, _ *session) { p.session("ops").query("RESUME") }, "ERROR 08P01 PAUSE was ended by RESUME\n"},
 		"by a cancel": {func(p *process, s *session) {
-			p.system.Root.Send(p.console, &console.Interrupt{From: s.pid})
+			p.system.Root.Send(p.console, &console.CancelCommand{From: s.pid})
 		}, "ERROR 57014 canceling statement due to user request\n"},
 		"with the process": {func(p *process, _ *session) { p.stop(p.console) }, "FATAL 57P01 server shutting down\n  Reconnect.\n"},
 	} {
@@ -237,7 +237,7 @@ func TestShutdown(t *testing.T) {
 		s.answer()
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if len(p.ended) != 3 || p.ended[0] != WaitForClients || p.ended[1] != WaitForServers || p.ended[2] != Immediate {
+		if len(p.ended) != 3 || p.ended[0] != ShutdownWaitForClients || p.ended[1] != ShutdownWaitForServers || p.ended[2] != ShutdownImmediate {
 			t.Error(p.ended)
 		}
 	})
@@ -321,7 +321,7 @@ func TestSamplesGoOn(t *testing.T) {
 		synctest.Wait()
 		p.lanes[1].set(func(l *fakeLanes) { l.mute = false })
 		for range 50 {
-			p.system.Root.Send(p.console, tick{gen: 1})
+			p.system.Root.Send(p.console, sampleDue{gen: 1})
 		}
 		time.Sleep(10 * time.Minute)
 		if got := p.session("grafana").query("SHOW TOTALS"); !strings.Contains(got, "avg_xact_count|0\n") {
@@ -378,7 +378,7 @@ func TestPauseSurvivesARestart(t *testing.T) {
 	inProcess(t, "", func(t *testing.T, p *process) {
 		s := p.session("ops")
 		s.query("PAUSE app")
-		p.system.Root.Send(p.console, &console.Interrupt{}) // no From: the actor fails
+		p.system.Root.Send(p.console, &console.CancelCommand{}) // no From: the actor fails
 		synctest.Wait()
 		if got := s.query("RESUME app"); got != "= RESUME\n" {
 			t.Error(got)

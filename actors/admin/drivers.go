@@ -52,31 +52,29 @@ func parameter(args []token) *show.Table {
 	if !ok {
 		return nil
 	}
-	t := &show.Table{Columns: "s", Names: []string{name}}
-	t.Add(value)
-	return t
+	return show.SingleValueTable(name, show.Text, value)
 }
 
 // set takes what drivers set, without effect, and changes Fencepost's own settings until the next RELOAD.
 func set(x *execution, s statement) error {
 	args := s.args()
-	if len(args) > 1 && (args[0].is("session") || args[0].is("local")) && args[1].kind != '=' && !args[1].is("to") {
+	if len(args) > 1 && (args[0].isKeyword("session") || args[0].isKeyword("local")) && args[1].kind != '=' && !args[1].isKeyword("to") {
 		args = args[1:]
 	}
-	if len(args) < 2 || !args[0].name() {
+	if len(args) < 2 || !args[0].isName() {
 		return pgerr.ConsoleSyntax(s.text)
 	}
 	key := strings.ToLower(args[0].text)
 	switch {
-	case args[0].is("characteristics"), args[0].is("transaction"), args[0].is("names"), args[0].is("time") && args[1].is("zone"):
+	case args[0].isKeyword("characteristics"), args[0].isKeyword("transaction"), args[0].isKeyword("names"), args[0].isKeyword("time") && args[1].isKeyword("zone"):
 		return ignoredSet(x)
-	case args[1].kind != '=' && !args[1].is("to"), len(args) < 3:
+	case args[1].kind != '=' && !args[1].isKeyword("to"), len(args) < 3:
 		return pgerr.ConsoleSyntax(s.text)
 	}
 	if _, ok := parameters[key]; ok {
 		return ignoredSet(x)
 	}
-	if !x.cmd.Admin {
+	if !x.cmd.IsAdmin {
 		return pgerr.ConsoleDenied()
 	}
 	value := ""
@@ -100,29 +98,28 @@ func set(x *execution, s statement) error {
 	if x.ops.Config().Half[0] == key {
 		x.notice(key + " is not in force yet: key and certificate do not match. SET the other one next")
 	}
-	return x.done("SET")
+	return x.sendCommandComplete("SET")
 }
 
 func ignoredSet(x *execution) error {
 	x.notice("SET ignored")
-	return x.done("SET")
+	return x.sendCommandComplete("SET")
 }
 
 // selectAlias is SELECT: a literal, which drivers and pools send to see whether a connection is alive, version(), or
 // another word for SHOW.
 func selectAlias(x *execution, s statement) error {
 	args := s.args()
-	if len(args) == 3 && args[0].is("version") && args[1].kind == '(' && args[2].kind == ')' {
-		x.out = show.Version(x.showRequest(x.ctx)).Encode(x.out, "SELECT 1")
+	if len(args) == 3 && args[0].isKeyword("version") && args[1].kind == '(' && args[2].kind == ')' {
+		x.out = show.VersionTable(x.showRequest(x.ctx)).Encode(x.out, "SELECT 1")
 		return nil
 	}
 	if len(args) == 1 && (args[0].kind == 's' || number(args[0])) {
-		t := &show.Table{Columns: "s", Names: []string{"?column?"}}
+		typ := show.Text
 		if args[0].kind == 'w' {
-			t.Columns = "i"
+			typ = show.Int4
 		}
-		t.Add(args[0].text)
-		x.out = t.Encode(x.out, "SELECT 1")
+		x.out = show.SingleValueTable("?column?", typ, args[0].text).Encode(x.out, "SELECT 1")
 		return nil
 	}
 	return showCommand(x, s)

@@ -11,13 +11,13 @@ import (
 // nobody would be left to serve.
 func drain(x *execution, s statement) error {
 	switch args := s.args(); {
-	case len(args) == 1 && args[0].is("fleet"):
+	case len(args) == 1 && args[0].isKeyword("fleet"):
 		return pgerr.ConsoleError("DRAIN applies to one member at a time").WithHint("DRAIN one member, replace it, and go on with the next.")
 	case len(args) > 0:
 		return pgerr.ConsoleSyntax(s.text)
 	}
-	x.ops.Shutdown(WaitForServers)
-	return x.done("DRAIN")
+	x.ops.Shutdown(ShutdownWaitForServers)
+	return x.sendCommandComplete("DRAIN")
 }
 
 func shutdown(x *execution, s statement) error {
@@ -30,23 +30,23 @@ func shutdown(x *execution, s statement) error {
 		if len(s.args()) > 0 { // A script's empty variable must not turn a graceful shutdown into an immediate one.
 			return pgerr.ConsoleSyntax(s.text)
 		}
-		x.ops.Shutdown(Immediate)
+		x.ops.Shutdown(ShutdownImmediate)
 		// No answer before the end, as in PgBouncer: a client that waits for one waits until the process is gone.
 		<-x.ctx.Done()
 		return context.Cause(x.ctx)
 	case "WAIT_FOR_SERVERS":
-		x.ops.Shutdown(WaitForServers)
+		x.ops.Shutdown(ShutdownWaitForServers)
 	case "WAIT_FOR_CLIENTS":
-		x.ops.Shutdown(WaitForClients)
+		x.ops.Shutdown(ShutdownWaitForClients)
 	default:
 		return pgerr.ConsoleSyntax(s.text)
 	}
-	return x.done("SHUTDOWN")
+	return x.sendCommandComplete("SHUTDOWN")
 }
 
 // RefusesResume reports whether the process imitates a stopping PgBouncer in that. Any other must resume, because it may go on serving
 // for minutes.
-func RefusesResume(ops Operations) bool {
+func RefusesResume(ops ProcessControl) bool {
 	settings := &ops.Config().Fencepost
 	return ops.Draining() && settings.LikePgBouncer && settings.DrainLinger == 0
 }

@@ -22,14 +22,14 @@ func (x *execution) extended(all []statement) {
 		err = pgerr.ConsoleError("cannot insert multiple commands into a prepared statement")
 	case len(all) == 0:
 		x.out = wire.AppendEmptyQueryResponse(x.out)
-	case x.cmd.Step == console.Execute || all[0].verb() == "show" || all[0].verb() == "select":
-		err = x.statement(all[0])
+	case x.cmd.Kind == console.Execute || all[0].verb() == "show" || all[0].verb() == "select":
+		err = x.runStatement(all[0])
 	}
 	if err == nil {
 		x.out, err = reshape(x.out, x.cmd)
 	}
 	if x.succeeded = err == nil; err != nil {
-		x.out = wire.AppendError(x.out, ask.AsError(err))
+		x.out = wire.AppendError(x.out, ask.ToClientError(err))
 	}
 }
 
@@ -53,7 +53,7 @@ func reshape(simple []byte, cmd *console.Command) (out []byte, err error) {
 		}
 	}
 	switch {
-	case cmd.Step == console.Execute:
+	case cmd.Kind == console.Execute:
 		return out, nil
 	case len(columns.Fields) == 0:
 		return (&pgproto3.NoData{}).Encode(nil)

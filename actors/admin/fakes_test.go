@@ -18,7 +18,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/admin/ask"
-	"fencepost/actors/admin/survey"
+	"fencepost/actors/admin/introspect"
 	"fencepost/actors/backend/cancellease"
 	"fencepost/actors/channels"
 	"fencepost/actors/frontend"
@@ -30,11 +30,11 @@ import (
 	"fencepost/cluster/readiness"
 	"fencepost/internal/auth/tokens"
 	"fencepost/internal/catalog"
-	"fencepost/internal/catalog/watch"
+	"fencepost/internal/catalog/catalogcache"
 	"fencepost/internal/config"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/logfaults"
-	"fencepost/internal/queries"
+	"fencepost/internal/querystats"
 	"fencepost/internal/senterrors"
 	"fencepost/internal/standstill"
 	"fencepost/test/kit/actortest"
@@ -82,7 +82,7 @@ pool_size = 3
 
 // process is a fake of the whole process: Operations, and on each loop an actor for its lanes and one for its sessions.
 type process struct {
-	watches  []*watch.Watch // a registry holds them weakly
+	watches  []*catalogcache.Watch // a registry holds them weakly
 	channels *actor.PID
 	t        *testing.T
 	system   *actor.ActorSystem
@@ -100,10 +100,10 @@ type process struct {
 	reload   func() error
 	draining atomic.Bool
 	mu       sync.Mutex
-	ended    []Shutdown
+	ended    []ShutdownMode
 }
 
-var _ Operations = (*process)(nil)
+var _ ProcessControl = (*process)(nil)
 
 func (p *process) Config() *config.Config { return p.config }
 func (p *process) Reload() error          { return p.reload() }
@@ -114,7 +114,7 @@ func (p *process) Set(key, value string) error {
 	}
 	return err
 }
-func (p *process) Shutdown(how Shutdown) {
+func (p *process) Shutdown(how ShutdownMode) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.ended = append(p.ended, how)
@@ -143,15 +143,15 @@ func (p *process) Shards() (all []ask.ShardRef) {
 	}
 	return all
 }
-func (p *process) Fleet() *actor.PID            { return p.fleet }
-func (p *process) Channels() *actor.PID         { return p.channels }
-func (p *process) Clients() int64               { return 6 }
-func (p *process) ServerConnections(string) int { return 4 }
-func (p *process) ServesAlone() bool            { return false }
-func (p *process) Draining() bool               { return p.draining.Load() }
-func (*process) Readiness() readiness.Verdict   { return readiness.Verdict{} }
-func (p *process) Actors() int                  { return 11 }
-func (p *process) Version() string              { return "0.1.0" }
+func (p *process) Fleet() *actor.PID                   { return p.fleet }
+func (p *process) Channels() *actor.PID                { return p.channels }
+func (p *process) Clients() int64                      { return 6 }
+func (p *process) ServerConnections(string) int        { return 4 }
+func (p *process) ServesWhileDraining() bool           { return false }
+func (p *process) Draining() bool                      { return p.draining.Load() }
+func (*process) Readiness() readiness.RedirectDecision { return readiness.RedirectDecision{} }
+func (p *process) Actors() int                         { return 11 }
+func (p *process) Version() string                     { return "0.1.0" }
 func (p *process) Failovers() shared.Failovers {
 	var l shared.FailoverLog
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
@@ -159,35 +159,35 @@ func (p *process) Failovers() shared.Failovers {
 	l.AddFailover(shared.Failover{At: at, Client: 8, User: "app", Database: "shop", Kind: "select", Code: "08007", Reason: "not_proved", Detail: "function public.f", Outcome: "unknown"})
 	return l.Failovers()
 }
-func (p *process) Logins() survey.Logins {
+func (p *process) AuthStatus() introspect.AuthStatus {
 	printed := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-	return survey.Logins{Tokens: []tokens.Status{{User: "app", Program: "token", Host: "db1", Printed: printed, Expires: printed.Add(time.Hour)},
+	return introspect.AuthStatus{PasswordCommands: []tokens.Status{{User: "app", Program: "token", Host: "db1", Printed: printed, Expires: printed.Add(time.Hour)},
 		{User: "app", Program: "token", Host: "db2", Failures: 3, Err: errors.New("exit status 1: no such host")}}}
 }
 func (p *process) StatementBytes() int64 { return 4096 }
 
 // Catalogs has one database that is known, and one whose look has failed.
-func (p *process) Pauses() []survey.Pause { return nil }
+func (p *process) Pauses() []introspect.ActivePause { return nil }
 
-func (p *process) LoginTrials() *survey.LoginTrials { return nil }
+func (p *process) FleetLoginTester() *introspect.FleetLoginTester { return nil }
 
-func (p *process) LockChecks() *survey.LockChecks { return nil }
+func (p *process) LockWaitChecker() *introspect.LockWaitChecker { return nil }
 
-func (p *process) Catalogs() *watch.Registry {
-	r := watch.NewRegistry(10*time.Second, zerolog.Nop())
-	p.watches = []*watch.Watch{r.Watch("main", "app"), r.Watch("main", "locked").Standby(), r.Watch("main", "locked")}
+func (p *process) Catalogs() *catalogcache.Registry {
+	r := catalogcache.NewRegistry(10*time.Second, zerolog.Nop())
+	p.watches = []*catalogcache.Watch{r.GetOrCreate("main", "app"), r.GetOrCreate("main", "locked").ForStandbys(), r.GetOrCreate("main", "locked")}
 	rows := fakecatalog.Rows{"F|1|0", "N|2200|public", "L|14|sql", "P|16384|enter|2200|14|f|f", "X|f|16384|7|16384|||SET app.tenant = 1", "Z|1500"}
-	c, cost, err := catalog.Read(rows, nil, catalog.Options{})
-	ticket, _ := p.watches[0].Take(time.Now(), "db1")
-	ticket.Done(time.Now(), c, cost, err)
-	ticket, _ = p.watches[1].Take(time.Now(), "db1")
-	ticket.Done(time.Now(), nil, 0, errors.New("permission denied for table pg_proc"))
+	c, cost, err := catalog.Fetch(rows, nil, catalog.FetchOptions{})
+	ticket, _ := p.watches[0].TryBeginFetch(time.Now(), "db1")
+	ticket.Finish(time.Now(), c, cost, err)
+	ticket, _ = p.watches[1].TryBeginFetch(time.Now(), "db1")
+	ticket.Finish(time.Now(), nil, 0, errors.New("permission denied for table pg_proc"))
 	return r
 }
 
 func (p *process) ListenAddresses() []string { return p.Config().Fencepost.ListenAddresses() }
 
-func (p *process) Delays() []standstill.Delay { return nil }
+func (p *process) Delays() []standstill.SchedulingDelay { return nil }
 
 func (p *process) Standstills() (uint64, time.Duration) {
 	return 3, 7500 * time.Millisecond
@@ -260,8 +260,8 @@ type fakeSessions struct {
 	isSuspended bool
 
 	holders []frontend.HolderRow
-	keepers []frontend.Keeper
-	queries []queries.Row
+	keepers []frontend.PinnedClient
+	queries []querystats.ReportRow
 }
 
 func (s *fakeSessions) Receive(ctx actor.Context) {
@@ -372,7 +372,7 @@ func (s *session) Receive(ctx actor.Context) {
 // send gives a command without waiting.
 func (s *session) send(text string) {
 	s.req++
-	s.p.system.Root.Send(s.p.console, &console.Command{Req: s.req, From: s.pid, Text: text, User: s.user, Admin: s.admin})
+	s.p.system.Root.Send(s.p.console, &console.Command{Req: s.req, From: s.pid, Text: text, User: s.user, IsAdmin: s.admin})
 }
 
 // query gives a command and returns its answer in words.
@@ -465,7 +465,7 @@ func laneRows(i int, now time.Time) []lane.Row {
 	main.Publish(&shard.View{Elected: "10.0.0.1:5433"})
 	spec := &lane.PoolSpec{Shard: main, Mode: "transaction", Size: 7}
 	row := lane.Row{Loop: i, Pool: app, Spec: spec, Clients: 3 + i, Waiting: 1 - i, OldestWait: time.Duration(1-i) * 2500 * time.Millisecond}
-	row.Stall = lane.Stall{Clients: row.Waiting, Longest: row.OldestWait}
+	row.Stall = lane.WaitDiagnosis{WaitingClients: row.Waiting, LongestWait: row.OldestWait}
 	row.Stats = lane.Stats{Assignments: 100, Transactions: 90, Queries: 200, Received: 1000, Sent: 5000, TransactionTime: 3 * time.Second,
 		QueryTime: 2 * time.Second, WaitTime: time.Second, Logins: 5, Parses: 7, Binds: 8, Refused: 1, Dials: 4, DialFailures: 1, Losses: 1, QueueCancels: 2}
 	row.Stats.Cancels[cancellease.Delivered], row.Stats.Cancels[cancellease.TimedOut] = 3, 1
@@ -513,10 +513,10 @@ func clientRows(i int, now time.Time) []frontend.ClientRow {
 
 var errBadFile = errors.New("fencepost.toml: pool_mode = \"x\": must be one of session, transaction, statement")
 
-func (p *process) Names() map[string]survey.Name {
-	return map[string]survey.Name{"db.example": {Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}}
+func (p *process) WatchedHostNames() map[string]introspect.DNSAnswer {
+	return map[string]introspect.DNSAnswer{"db.example": {Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}}
 }
 
-func (*process) Faults() []logfaults.Fault { return nil }
+func (*process) RecentLoggedFaults() []logfaults.Fault { return nil }
 
 func (*process) DrainBegan() (time.Time, time.Duration) { return time.Time{}, 0 }

@@ -22,7 +22,7 @@ const (
 
 var aliceInApp = senterrors.Recipient{User: "alice", Database: "app", Shard: "main", ServerUser: "app_owner"}
 
-func (p *process) RefusedFiles() []config.Refusal { return nil }
+func (p *process) RejectedConfigFiles() []config.ReloadFailure { return nil }
 
 func (p *process) SentErrors() senterrors.Recent { return p.sentErrors.Recent() }
 
@@ -45,7 +45,7 @@ func TestFailureIsReportedAndClears(t *testing.T) {
 		has(t, "^"+fetch(p, "/", ""), `^Clients of database "app" (user "alice") get an error: query_wait_timeout`, "1 time in the last minute")
 		time.Sleep(errorLasts)
 		has(t, fetch(p, "/", ""), "got an error in the last minute: query_wait_timeout")
-		time.Sleep(senterrors.Window - errorLasts)
+		time.Sleep(senterrors.RetentionWindow - errorLasts)
 		p.isGreen(t)
 	})
 }
@@ -92,7 +92,7 @@ func TestErrorsOfAFailoverAdviseNoPromotionAfterIt(t *testing.T) {
 		book.Decided(time.Now(), story.Primary{Host: "10.0.0.1:5433"}, "", false, nil)
 		p.shards[0].set(func(s *fakeShard) { s.row.Stories = book })
 		has(t, p.leadsWith(t, "Shard main has failed over to 10.0.0.1:5433"), "50 times", "!does not answer", "!promote")
-		time.Sleep(senterrors.Window)
+		time.Sleep(senterrors.RetentionWindow)
 		p.isGreen(t)
 	})
 }
@@ -104,18 +104,18 @@ func TestWaitIsBlamedOnItsCause(t *testing.T) {
 	for _, c := range []struct {
 		headline, advice string
 		poolSize         int // Four connections are open, and one is logging in.
-		stall            lane.Stall
+		stall            lane.WaitDiagnosis
 	}{
-		{"wait: the pool is held by clients that are idle in transaction", "KILL_CLIENT", 5, lane.Stall{Why: full}},
-		{"wait because logins to the server are slow", "min_pool_size", 20, lane.Stall{Why: full}},
-		{"wait for a server connection: sorry, too many clients already", "max_connections", 20, lane.Stall{Why: full, LoginError: serverIsFull}},
-		{"wait for a server connection: no standby of shard", "prefer-standby", 5, lane.Stall{Why: pgerr.NoStandby("main", "it lags")}},
+		{"wait: the pool is held by clients that are idle in transaction", "KILL_CLIENT", 5, lane.WaitDiagnosis{TimeoutError: full}},
+		{"wait because logins to the server are slow", "min_pool_size", 20, lane.WaitDiagnosis{TimeoutError: full}},
+		{"wait for a server connection: sorry, too many clients already", "max_connections", 20, lane.WaitDiagnosis{TimeoutError: full, LoginError: serverIsFull}},
+		{"wait for a server connection: no standby of shard", "prefer-standby", 5, lane.WaitDiagnosis{TimeoutError: pgerr.NoStandby("main", "it lags")}},
 	} {
 		inProcess(t, "", func(t *testing.T, p *process) {
 			p.calm()
 			busy(p, "web")
-			c.stall.Clients = 3
-			c.stall.Longest = 2 * time.Second
+			c.stall.WaitingClients = 3
+			c.stall.LongestWait = 2 * time.Second
 			p.lanes[0].set(func(l *fakeLanes) {
 				l.rows[0].Stall = c.stall
 				l.rows[0].Spec.Size = c.poolSize
@@ -150,7 +150,7 @@ func TestWaitAtASharedLimitNamesIt(t *testing.T) {
 				s.mu.Unlock()
 			}
 			p.lanes[0].set(func(l *fakeLanes) {
-				l.rows[0].Stall = lane.Stall{Clients: 3, Longest: 2 * time.Second, Why: pgerr.QueryWaitTimeout(time.Second), Limit: c.limit}
+				l.rows[0].Stall = lane.WaitDiagnosis{WaitingClients: 3, LongestWait: 2 * time.Second, TimeoutError: pgerr.QueryWaitTimeout(time.Second), LimitName: c.limit}
 				l.rows[0].Spec.Size = 20
 			})
 			has(t, p.leadsWith(t, "Clients of database app "+c.headline), c.limit+" is reached", "Raise "+c.limit, c.advice,

@@ -8,14 +8,14 @@ import (
 	"time"
 
 	"fencepost/actors/admin/diagnosis"
+	"fencepost/actors/admin/introspect"
 	"fencepost/actors/admin/show"
-	"fencepost/actors/admin/survey"
 	"fencepost/actors/lane"
 	"fencepost/actors/monitor"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/election"
-	"fencepost/actors/shard/lost"
-	"fencepost/actors/shard/trail"
+	"fencepost/actors/shard/lostcommits"
+	"fencepost/actors/shard/walhistory"
 	"fencepost/cluster"
 	"fencepost/internal/role"
 )
@@ -33,7 +33,7 @@ func (p *process) calm() {
 			for i := range l.rows {
 				l.rows[i].Waiting = 0
 				l.rows[i].OldestWait = 0
-				l.rows[i].Stall = lane.Stall{}
+				l.rows[i].Stall = lane.WaitDiagnosis{}
 			}
 		})
 	}
@@ -59,43 +59,45 @@ func (p *process) leadsWith(t *testing.T, headline string) string {
 // surveySurvivesJSON checks that a recorded survey gives the same sentences as the one that was taken.
 func (p *process) surveySurvivesJSON(t *testing.T) {
 	t.Helper()
-	taken := survey.Take(t.Context(), p)
+	taken := introspect.TakeSnapshot(t.Context(), p)
 	text, err := json.Marshal(taken)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var read survey.Survey
+	var read introspect.Snapshot
 	if err := json.Unmarshal(text, &read); err != nil {
 		t.Fatal(err)
 	}
-	sentences := func(s *survey.Survey) string { return fmt.Sprint(show.Explanations(diagnosis.Diagnose(s)).ByName()) }
+	sentences := func(s *introspect.Snapshot) string {
+		return fmt.Sprint(show.ExplanationsTable(diagnosis.Diagnose(s)).RowMaps())
+	}
 	has(t, sentences(&read), sentences(taken))
 }
 
 func TestFindingsOfAShard(t *testing.T) {
 	t.Parallel()
 	inProcess(t, "", func(t *testing.T, p *process) {
-		behind := trail.Lag{Time: time.Minute, Bytes: 1 << 20, Measured: true}
+		behind := walhistory.Lag{Time: time.Minute, Bytes: 1 << 20, Measured: true}
 		for _, c := range []struct {
 			headline, advice string
 			change           func(*shard.Row)
 		}{
 			{"may have lost commits", "1. Save the old primary's data", func(r *shard.Row) {
 				losePrimary(r)
-				r.LostCommits = lost.List{{From: "10.0.0.9:5432"}}
+				r.LostCommits = lostcommits.List{{OldPrimary: "10.0.0.9:5432"}}
 			}},
-			{"may have lost commits", "!stop PostgreSQL", func(r *shard.Row) { r.LostCommits = lost.List{{From: r.Hosts[0].Host}} }},
+			{"may have lost commits", "!stop PostgreSQL", func(r *shard.Row) { r.LostCommits = lostcommits.List{{OldPrimary: r.Hosts[0].Host}} }},
 			{"has paused reads and writes", "may lack commits", func(r *shard.Row) {
 				losePrimary(r)
-				r.Held = election.Held{Candidate: r.Hosts[1].Host, Objection: role.Withdrawn}
+				r.Held = election.WriteHoldStatus{Candidate: r.Hosts[1].Host, Objection: role.PromotionWithdrawn}
 			}},
 			{"has two primaries, so reads and writes are paused", "do not stop or restart the old primary", func(r *shard.Row) {
 				losePrimary(r)
-				r.Held = election.Held{Candidate: r.Hosts[1].Host, Objection: role.Contested}
+				r.Held = election.WriteHoldStatus{Candidate: r.Hosts[1].Host, Objection: role.OldPrimaryStillWritable}
 			}},
 			{"has two primaries, so reads and writes are paused", "lacks commits from well before its promotion", func(r *shard.Row) {
 				losePrimary(r)
-				r.Held = election.Held{Candidate: r.Hosts[1].Host, Objection: role.ContestedAndStale}
+				r.Held = election.WriteHoldStatus{Candidate: r.Hosts[1].Host, Objection: role.ContestedAndLacksCommits}
 			}},
 			{"has no primary", "1. Check from another machine", losePrimary},
 			{"has no primary, and 10.0.0.1:5433 refuses", "!promote a standby", func(r *shard.Row) {
@@ -135,7 +137,7 @@ func TestTwoPrimariesAreCompared(t *testing.T) {
 		p.calm()
 		p.shards[0].set(func(s *fakeShard) {
 			losePrimary(&s.row)
-			s.row.Held = election.Held{OldPrimary: s.row.Hosts[0].Host, Candidate: s.row.Hosts[1].Host, Objection: role.Contested}
+			s.row.Held = election.WriteHoldStatus{OldPrimary: s.row.Hosts[0].Host, Candidate: s.row.Hosts[1].Host, Objection: role.OldPrimaryStillWritable}
 			s.row.View.Hint = "Run FORGET or ACCEPT."
 		})
 		has(t, fetch(p, "/", "text/html"), "without your choice", "!manager reports", "!most standbys", "an unknown amount", "!committed no write", "!needs an operator",
@@ -148,7 +150,7 @@ func TestTwoPrimariesAreCompared(t *testing.T) {
 			promoted.Recovered = 1000
 			promoted.LSN = 1200
 			promoted.Ended = 10
-			s.row.HoldStart = shard.HoldStart{OldPrimary: *old, Candidate: *promoted}
+			s.row.HoldStart = shard.HoldTxnCountBaseline{OldPrimary: *old, Candidate: *promoted}
 		})
 		has(t, fetch(p, "/", ""), "900 bytes of WAL since the two diverged. It has committed or", "200 bytes of WAL since the two diverged. It has committed no write")
 	})
@@ -193,7 +195,7 @@ func TestCalmPage(t *testing.T) {
 func TestAcknowledgeNeedsAnAdminAndThePosition(t *testing.T) {
 	t.Parallel()
 	inProcess(t, "", func(t *testing.T, p *process) {
-		p.shards[0].set(func(s *fakeShard) { s.row.LostCommits = lost.List{{Fork: 0xA0}} })
+		p.shards[0].set(func(s *fakeShard) { s.row.LostCommits = lostcommits.List{{ForkLSN: 0xA0}} })
 		has(t, p.session("grafana").query("ACKNOWLEDGE main '0/A0'"), "admin_users")
 		ops := p.session("ops")
 		has(t, ops.query("ACKNOWLEDGE main"), "with the quotes")

@@ -11,12 +11,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"fencepost/actors/admin/introspect"
 	"fencepost/actors/admin/orders"
-	"fencepost/actors/admin/survey"
 	"fencepost/actors/frontend"
 	"fencepost/actors/lane"
 	"fencepost/internal/config"
-	"fencepost/internal/queries"
+	"fencepost/internal/querystats"
 )
 
 // busy gives the loops of a process a holder and a shape each, and no connection that is being cleaned.
@@ -26,8 +26,8 @@ func busy(p *process, application string) {
 		s.holders = []frontend.HolderRow{{Pool: app, Client: uint64(1 + i), User: "alice", Application: application, Remote: netip.MustParseAddrPort("192.0.2.7:5000"),
 			State: frontend.IdleInTransaction, Held: time.Duration(3+i) * time.Second, InState: 3 * time.Second, InTransaction: 3 * time.Second,
 			Host: "10.0.0.1:5433", ServerPID: uint32(4011 + i), Query: "update stock set n = ?"}}
-		s.queries = []queries.Row{{Name: queries.Name{Pool: queries.Pool{Database: "app", User: "app_owner"}, ID: 7}, Query: "update stock set n = ?",
-			Counts: queries.Counts{Calls: 5, Errors: 1, Waited: time.Millisecond, Server: time.Second, Idle: 3 * time.Second}}}
+		s.queries = []querystats.ReportRow{{RowKey: querystats.RowKey{PoolKey: querystats.PoolKey{Database: "app", User: "app_owner"}, ID: 7}, Query: "update stock set n = ?",
+			ShapeCounts: querystats.ShapeCounts{Calls: 5, Errors: 1, Waited: time.Millisecond, Server: time.Second, Idle: 3 * time.Second}}}
 		s.mu.Unlock()
 	}
 	for _, l := range p.lanes {
@@ -65,10 +65,10 @@ func TestHoldersAndQueriesOfAFleet(t *testing.T) {
 		}
 		has(t, fetch(p, "/holders?fleet", "text/html"), "Holders of the fleet", "cron", "member c is left out")
 
-		for i := range queries.MaxShapes - 1 {
-			b.clients[0].queries = append(b.clients[0].queries, queries.Row{Name: queries.Name{ID: uint64(100 + i)}, Query: strings.Repeat("x", queries.MaxText), Counts: queries.Counts{Calls: 1}})
+		for i := range querystats.MaxShapes - 1 {
+			b.clients[0].queries = append(b.clients[0].queries, querystats.ReportRow{RowKey: querystats.RowKey{ID: uint64(100 + i)}, Query: strings.Repeat("x", querystats.MaxShapeTextBytes), ShapeCounts: querystats.ShapeCounts{Calls: 1}})
 		}
-		all, gaps, err := survey.Queries(t.Context(), p, survey.Scope{Fleet: true})
+		all, gaps, err := introspect.QueryStats(t.Context(), p, introspect.ReportScope{Fleet: true})
 		var calls uint64
 		for _, r := range all {
 			calls += r.Calls

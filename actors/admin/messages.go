@@ -4,14 +4,15 @@ package admin
 
 import "fencepost/actors/admin/show"
 
-// Order carries out a statement that may be given to a fleet, as PAUSE, for whoever owns the process. The log has the result.
-type Order struct{ Text string }
+// RunStatementForSignal asks the console to run a statement, such as PAUSE, because the process has received a signal. The statement must be one
+// that can be given to a fleet. There is no reply; the result is logged.
+type RunStatementForSignal struct{ Text string }
 
-// Messages of the console to itself: tick asks for the next sample, sampled brings it.
+// The console sends these messages to itself. sampleDue asks for the next statistics sample, and sampleTaken delivers it.
 type (
-	tick    struct{ gen uint64 }
-	sampled struct {
+	sampleDue   struct{ gen uint64 }
+	sampleTaken struct {
 		gen    uint64
-		sample *show.Sample // nil if a loop did not answer
+		sample *show.StatsSample // nil if a loop did not answer
 	}
 )

@@ -15,7 +15,7 @@ import (
 )
 
 // WebHandler is the handler of package web, which is above this one. Its answers are tested here, against the fakes that the console's are.
-var WebHandler func(ops Operations, profiles bool) http.Handler
+var WebHandler func(ops ProcessControl, profiles bool) http.Handler
 
 func get(h http.Handler, path string) (int, string) {
 	w := httptest.NewRecorder()
@@ -150,7 +150,7 @@ func TestPaths(t *testing.T) {
 		p.shards[0].set(func(s *fakeShard) { s.row.View.Elected, s.row.State = "", health.Failover })
 		p.shards[1].set(func(s *fakeShard) { s.mute = true })
 		began := time.Now()
-		if status, body := get(h, "/"); status != http.StatusOK || !strings.Contains(body, "\n  main: failover, no primary\n") || !strings.Contains(body, "\n  reports: "+show.NoAnswer+"\n") {
+		if status, body := get(h, "/"); status != http.StatusOK || !strings.Contains(body, "\n  main: failover, no primary\n") || !strings.Contains(body, "\n  reports: "+show.ShardTimeoutMessage+"\n") {
 			t.Errorf("%d %s", status, body)
 		}
 		if took := time.Since(began); took > time.Second {

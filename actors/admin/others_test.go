@@ -5,16 +5,18 @@ import (
 	"time"
 
 	"fencepost/actors/admin/orders"
-	"fencepost/actors/shard/known"
+	"fencepost/actors/shard/shardstate"
 	"fencepost/cluster"
 )
 
-func (*process) Others(context.Context, string, *known.Notice) []orders.Other { return nil }
-
-func (*process) ShareKnowledge(context.Context) []orders.Other { return nil }
-
-func (*process) OperateOnPort(context.Context, time.Duration, string, []string) []cluster.Answer {
+func (*process) ContactPeerProcesses(context.Context, string, *shardstate.WebhookNotice) []orders.PeerProcess {
 	return nil
 }
 
-func (*process) StandingOrders() *cluster.Orders { return &cluster.Orders{} }
+func (*process) ExchangeShardRecords(context.Context) []orders.PeerProcess { return nil }
+
+func (*process) RunOnPeerProcesses(context.Context, time.Duration, string, []string) []cluster.Answer {
+	return nil
+}
+
+func (*process) FleetOrders() *cluster.SharedOrders { return &cluster.SharedOrders{} }

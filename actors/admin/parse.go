@@ -7,7 +7,7 @@ import (
 	"fencepost/internal/sqltext"
 )
 
-// maxStatements bounds the statements of one query: the answer of each is held in memory until all are done.
+// maxStatements bounds the number of statements in one query, because all their answers are held in memory until the last one is done.
 const maxStatements = 32
 
 // token is a word of a statement.
@@ -16,13 +16,13 @@ type token struct {
 	text string
 }
 
-// is reports whether t is the unquoted word w, which is lower case.
-func (t token) is(w string) bool { return t.kind == 'w' && strings.EqualFold(t.text, w) }
+// isKeyword reports whether t is the unquoted word w, which is lower case.
+func (t token) isKeyword(w string) bool { return t.kind == 'w' && strings.EqualFold(t.text, w) }
 
-// name reports whether t can be the name of something.
-func (t token) name() bool { return t.kind == 'w' || t.kind == 'i' || t.kind == 's' }
+// isName reports whether t is a word, a quoted identifier or a string, any of which can serve as a name.
+func (t token) isName() bool { return t.kind == 'w' || t.kind == 'i' || t.kind == 's' }
 
-// statement is one command of the console; at least one token.
+// statement is one command of the console. It has at least one token.
 type statement struct {
 	text   string // as it was written, without the semicolon
 	tokens []token
@@ -30,13 +30,12 @@ type statement struct {
 	isForced bool
 }
 
-// parse cuts a query into statements at its semicolons and these into tokens. Comments are left out, and so are
-// statements without tokens. The syntax of words is PgBouncer's; dots and dashes are let into words, so that names of
-// databases rarely need quotes.
+// parse splits a query into statements at its semicolons, and each statement into tokens. It drops comments and empty statements. Words
+// have PgBouncer's syntax, but may also contain dots and dashes, so that database names rarely need quotes.
 func parse(query string) ([]statement, *pgerr.Error) {
 	var all []statement
 	var tokens []token
-	l := sqltext.Lex([]byte(query))
+	l := sqltext.NewLexer([]byte(query))
 	for start, at := 0, 0; ; {
 		at = len(query) - len(strings.TrimLeft(query[at:], " \t\n\r\f\v"))
 		if word := leadingWord(query[at:]); word != "" {
@@ -44,16 +43,17 @@ func parse(query string) ([]statement, *pgerr.Error) {
 			continue
 		}
 		l.Seek(at)
-		t := l.Any()
-		switch at = t.End; {
-		case l.Broken:
+		t := l.NextWithComments()
+		at = t.End
+		switch {
+		case l.Unterminated:
 			return nil, pgerr.ConsoleSyntax(strings.TrimSpace(query))
 		case t.Class == sqltext.Comment:
 		case t.Class == sqltext.String:
-			tokens = append(tokens, token{'s', string(l.AppendValue(nil, t))})
-		case t.Class == sqltext.Quoted:
-			tokens = append(tokens, token{'i', string(l.AppendValue(nil, t))})
-		case !t.Ends():
+			tokens = append(tokens, token{'s', string(l.AppendUnquoted(nil, t))})
+		case t.Class == sqltext.QuotedName:
+			tokens = append(tokens, token{'i', string(l.AppendUnquoted(nil, t))})
+		case !t.EndsStatement():
 			for i := t.Start; i < t.End; i++ {
 				tokens = append(tokens, token{query[i], query[i : i+1]})
 			}
@@ -64,7 +64,7 @@ func parse(query string) ([]statement, *pgerr.Error) {
 			if len(all) > maxStatements {
 				return nil, pgerr.ConsoleError("too many statements in one query")
 			}
-			if t.Class == sqltext.End {
+			if t.Class == sqltext.EndOfText {
 				return all, nil
 			}
 			start, tokens = at, nil
@@ -72,16 +72,16 @@ func parse(query string) ([]statement, *pgerr.Error) {
 	}
 }
 
-// leadingWord is the word of the console that s begins with, if any.
+// leadingWord returns the unquoted word at the start of s, or "" if there is none.
 func leadingWord(s string) string {
 	n := 0
-	for n < len(s) && wordByte(s[n]) && !strings.HasPrefix(s[n:], "--") {
+	for n < len(s) && isWordByte(s[n]) && !strings.HasPrefix(s[n:], "--") {
 		n++
 	}
 	return s[:n]
 }
 
-func wordByte(c byte) bool {
+func isWordByte(c byte) bool {
 	switch {
 	case 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z', '0' <= c && c <= '9', c >= 0x80:
 		return true

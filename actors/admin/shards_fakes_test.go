@@ -11,7 +11,7 @@ import (
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/health"
-	"fencepost/actors/shard/trail"
+	"fencepost/actors/shard/walhistory"
 	"fencepost/internal/role"
 )
 
@@ -170,13 +170,13 @@ func hostRows(now time.Time) []shard.HostRow {
 	elected.Elected, elected.Strength, elected.Last.Source, elected.ReadsWhy = true, role.Proven, role.Fence, "it is the primary"
 	standby := row("pg2.example:5433", "10.0.0.2:5433", seen(role.InRecovery, 900*time.Millisecond))
 	standby.Strength, standby.Cause, standby.Why, standby.Objection = role.Demoted, role.CauseInRecovery, "it is in recovery", "it is in recovery"
-	standby.Lag, standby.Reads = trail.Lag{Time: 120 * time.Millisecond, TimeKnown: true, Bytes: 4096, BytesKnown: true}, true
+	standby.Lag, standby.Reads = walhistory.Lag{Time: 120 * time.Millisecond, TimeKnown: true, Bytes: 4096, BytesKnown: true}, true
 	bare := row("pg3.example:5433", "10.0.0.3:5433", role.Observation{Verdict: role.InRecovery, Asked: now, Source: role.Login})
-	bare.Role, bare.Strength, bare.ReadsWhy, bare.BannedUntil = election.Replica, role.Demoted, "it is temporarily banned after connection failures", now.Add(30*time.Second)
+	bare.Role, bare.Strength, bare.ReadsWhy, bare.BannedUntil = election.RoleReplica, role.Demoted, "it is temporarily banned after connection failures", now.Add(30*time.Second)
 	readOnly := row("", "10.0.0.4:5433", seen(role.ReadOnly, time.Second))
 	readOnly.Strength, readOnly.Why, readOnly.ReadsWhy = role.Demoted, "it is read-only", "it is read-only"
 	old := row("pg5.example:5433", "10.0.0.5:5433", seen(role.Writable, time.Second))
-	old.Last.Timeline, old.Strength, old.Role, old.Objection = 6, role.Proven, election.Primary, "its timeline 6 is below the shard's floor, 7"
+	old.Last.Timeline, old.Strength, old.Role, old.Objection = 6, role.Proven, election.RolePrimary, "its timeline 6 is below the shard's floor, 7"
 	foreign := row("pg6.example:5433", "10.0.0.6:5433", seen(role.Writable, time.Second))
 	foreign.Last.SystemID, foreign.Foreign, foreign.Strength, foreign.AddressGone = otherCluster, true, role.Demoted, true
 	down := row("pg7.example:5433", "10.0.0.7:5433", seen(role.InRecovery, time.Minute))

@@ -37,9 +37,9 @@ func column(t *testing.T, result, name string) (values []string) {
 // A shard whose actor does not answer has a row that says so; the other shards are shown, and what needs the actor fails.
 func TestShardThatDoesNotAnswer(t *testing.T) {
 	for query, want := range map[string]string{
-		"SHOW SHARDS":      "main|NULL|NULL|NULL|NULL|NULL|NULL|NULL|1|NULL|NULL|" + show.NoAnswer + "|NULL|NULL|NULL|NULL\nreports|healthy|",
-		"SHOW REPLICATION": "main|" + strings.Repeat("NULL|", 15) + show.NoAnswer + "\nreports|/run/postgresql:5432|",
-		"SHOW ELECTIONS":   "NULL|main|NULL|NULL|NULL|NULL|NULL|" + show.NoAnswer + "\n1999-12-31 22:00:00.000 UTC|reports|",
+		"SHOW SHARDS":      "main|NULL|NULL|NULL|NULL|NULL|NULL|NULL|1|NULL|NULL|" + show.ShardTimeoutMessage + "|NULL|NULL|NULL|NULL\nreports|healthy|",
+		"SHOW REPLICATION": "main|" + strings.Repeat("NULL|", 15) + show.ShardTimeoutMessage + "\nreports|/run/postgresql:5432|",
+		"SHOW ELECTIONS":   "NULL|main|NULL|NULL|NULL|NULL|NULL|" + show.ShardTimeoutMessage + "\n1999-12-31 22:00:00.000 UTC|reports|",
 		"FORGET main":      "ERROR 08P01 no answer in time from the part of Fencepost that tracks shard main\n",
 	} {
 		t.Run(query, func(t *testing.T) {
@@ -49,8 +49,8 @@ func TestShardThatDoesNotAnswer(t *testing.T) {
 				if got := p.session("ops").query(query); !strings.Contains(got, want) {
 					t.Errorf("answered %s", got)
 				}
-				if took := time.Since(began); took != ask.Limit {
-					t.Errorf("answered after %v, not %v", took, ask.Limit)
+				if took := time.Since(began); took != ask.LocalTimeout {
+					t.Errorf("answered after %v, not %v", took, ask.LocalTimeout)
 				}
 			})
 		})
@@ -76,8 +76,8 @@ func TestCancelWhileAShardIsSilent(t *testing.T) {
 			s := p.session("ops")
 			s.send(query)
 			time.Sleep(time.Second)
-			p.system.Root.Send(p.console, &console.Interrupt{From: s.pid})
-			if got := s.answer(); !strings.HasSuffix(got, "ERROR 57014 canceling statement due to user request\n") || strings.Contains(got, show.NoAnswer) {
+			p.system.Root.Send(p.console, &console.CancelCommand{From: s.pid})
+			if got := s.answer(); !strings.HasSuffix(got, "ERROR 57014 canceling statement due to user request\n") || strings.Contains(got, show.ShardTimeoutMessage) {
 				t.Errorf("%s: %s", query, got)
 			}
 		})
@@ -98,7 +98,7 @@ func TestShardsWhileALoopIsStuck(t *testing.T) {
 		if w, names := column(t, rows, "waiting"), column(t, rows, "state"); fmt.Sprint(w, names) != "[NULL NULL] [healthy NULL]" {
 			t.Error(rows)
 		}
-		if took := time.Since(began); took != ask.Limit {
+		if took := time.Since(began); took != ask.LocalTimeout {
 			t.Errorf("answered after %v", took)
 		}
 	})
@@ -139,7 +139,7 @@ func TestShowElectionsIsBounded(t *testing.T) {
 		}
 		got := p.session("grafana").query("SHOW ELECTIONS")
 		at, shards := column(t, got, "at"), column(t, got, "shard")
-		if len(at) != show.MaxTransitions || at[0] != "2000-01-01 00:00:00.060 UTC" || at[show.MaxTransitions-1] != "2000-01-01 00:00:00.159 UTC" {
+		if len(at) != show.MaxElectionRows || at[0] != "2000-01-01 00:00:00.060 UTC" || at[show.MaxElectionRows-1] != "2000-01-01 00:00:00.159 UTC" {
 			t.Errorf("%d from %s to %s", len(at), at[0], at[len(at)-1])
 		}
 		for i, name := range shards {

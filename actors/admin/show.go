@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"fencepost/actors/admin/ask"
+	"fencepost/actors/admin/introspect"
 	"fencepost/actors/admin/show"
-	"fencepost/actors/admin/survey"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
 )
@@ -22,19 +22,19 @@ func showCommand(x *execution, s statement) error {
 	}
 	name := strings.ToLower(args[0].text)
 	if name == "help" && len(args) == 1 {
-		x.out = wire.AppendNotice(x.out, &pgerr.Error{Code: pgerr.SuccessfulCompletion, Message: "Console usage", Detail: help})
-		return x.done("SHOW")
+		x.out = wire.AppendNotice(x.out, &pgerr.Error{Code: pgerr.SuccessfulCompletion, Message: "Console usage", Detail: helpText})
+		return x.sendCommandComplete("SHOW")
 	}
-	build, ok := show.Tables[name]
-	limit := ask.Limit
-	switch scoped := show.ScopedTables[name]; {
+	build, ok := show.TableBuilders[name]
+	limit := ask.LocalTimeout
+	switch scoped := show.ScopedTableBuilders[name]; {
 	case scoped != nil:
-		sc, err := scope(s, name == "queries")
+		sc, err := parseScope(s, name == "queries")
 		if err != nil {
 			return err
 		}
 		build = func(r *show.Request) (*show.Table, error) { return scoped(r, sc) }
-		limit = sc.Limit()
+		limit = sc.Timeout()
 	case !ok || len(args) > 1:
 		return pgerr.ConsoleSyntax(s.text)
 	case build == nil:
@@ -43,7 +43,7 @@ func showCommand(x *execution, s statement) error {
 	ctx, cancel := context.WithTimeout(x.ctx, limit)
 	defer cancel()
 	t, err := build(x.showRequest(ctx))
-	if x.ctx.Err() != nil { // then answers are missing because the session has ended
+	if x.ctx.Err() != nil { // The command was cancelled, so the table may lack some actors' answers.
 		return context.Cause(x.ctx)
 	}
 	if err != nil {
@@ -54,11 +54,11 @@ func showCommand(x *execution, s statement) error {
 }
 
 func (x *execution) showRequest(ctx context.Context) *show.Request {
-	return &show.Request{Context: ctx, Application: x.cmd.Application, Notice: x.notice,
-		Process: x.ops, Orders: x.c.orders, History: &x.c.stats, Disabled: x.c.disabled}
+	return &show.Request{Context: ctx, Application: x.cmd.Application, SendNotice: x.notice,
+		Process: x.ops, Orders: x.c.orders, StatsHistory: &x.c.stats, DisabledDatabases: x.c.disabledDatabases}
 }
 
-const help = `
+const helpText = `
 	SHOW HELP|CONFIG|DATABASES|POOLS|CLIENTS|SERVERS|USERS|VERSION
 	SHOW PEERS|PEER_POOLS
 	SHOW LISTS|STATE|LOOPS
@@ -94,13 +94,14 @@ const help = `
 	SHUTDOWN
 	SHUTDOWN WAIT_FOR_SERVERS|WAIT_FOR_CLIENTS`
 
-// scope reads [BY APPLICATION] [FLEET], in any order.
-func scope(s statement, mayGroup bool) (sc survey.Scope, err error) {
+// parseScope reads [BY APPLICATION] [FLEET], in any order, after the statement's first argument. BY APPLICATION is a syntax error unless
+// mayGroup is set.
+func parseScope(s statement, mayGroup bool) (sc introspect.ReportScope, err error) {
 	for args := s.args()[1:]; len(args) > 0; args = args[1:] {
 		switch {
-		case args[0].is("fleet") && !sc.Fleet:
+		case args[0].isKeyword("fleet") && !sc.Fleet:
 			sc.Fleet = true
-		case mayGroup && !sc.ByApplication && len(args) > 1 && args[0].is("by") && (args[1].is("application") || args[1].is("application_name")):
+		case mayGroup && !sc.ByApplication && len(args) > 1 && args[0].isKeyword("by") && (args[1].isKeyword("application") || args[1].isKeyword("application_name")):
 			sc.ByApplication, args = true, args[1:]
 		default:
 			return sc, pgerr.ConsoleSyntax(s.text)

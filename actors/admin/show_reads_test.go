@@ -24,12 +24,12 @@ func TestReadsAreShown(t *testing.T) {
 		for _, loop := range p.lanes {
 			loop.set(func(l *fakeLanes) {
 				c := &l.rows[0].Stats.Reads
-				c.Standby = 9
-				c.Stays(reads.Pinned)
-				c.Stays(reads.Behind)
-				c.Stays(reads.Behind)
+				c.OnStandby = 9
+				c.CountOnPrimary(reads.ClientPinned)
+				c.CountOnPrimary(reads.StandbysBehind)
+				c.CountOnPrimary(reads.StandbysBehind)
 				for _, wait := range []time.Duration{80 * time.Microsecond, 90 * time.Microsecond, 21 * time.Millisecond} {
-					c.Wait.Observe(wait)
+					c.BarrierWait.Observe(wait)
 				}
 			})
 		}

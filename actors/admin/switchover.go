@@ -10,27 +10,28 @@ import (
 	"fencepost/internal/pgerr"
 )
 
-const switchoverLimit = 30 * time.Second
+const defaultSwitchoverTimeout = 30 * time.Second
 
-// switchover is SWITCHOVER shard [SECONDS] [WITHOUT member, …] [WITH FORCE].
+// switchover runs SWITCHOVER shard [SECONDS] [WITHOUT member, …] [WITH FORCE].
 func switchover(x *execution, s statement) error {
-	s, without, syntax := s.split()
+	s, without, syntax := s.cutWithoutClause()
 	if syntax != nil {
 		return syntax
 	}
 	args := s.args()
-	limit := switchoverLimit
+	limit := defaultSwitchoverTimeout
 	if len(args) == 2 {
 		n, err := strconv.ParseUint(args[1].text, 10, 32)
 		if err != nil || args[1].kind != 'w' {
 			return pgerr.ConsoleSyntax(s.text)
 		}
-		if limit = time.Duration(n) * time.Second; limit <= 0 || limit > orders.MaxSwitchoverLimit {
+		limit = time.Duration(n) * time.Second
+		if limit <= 0 || limit > orders.MaxSwitchoverLimit {
 			return pgerr.ConsoleError(fmt.Sprintf("SWITCHOVER waits from 1 to %d seconds", int(orders.MaxSwitchoverLimit/time.Second)))
 		}
 		args = args[:1]
 	}
-	if len(args) > 1 || len(args) == 1 && !args[0].name() {
+	if len(args) > 1 || len(args) == 1 && !args[0].isName() {
 		return pgerr.ConsoleSyntax(s.text)
 	}
 	name := ""
@@ -41,17 +42,13 @@ func switchover(x *execution, s statement) error {
 	if err != nil {
 		return err
 	}
-	if err := x.checkForce(s); err != nil {
+	if err := x.checkFleetSupportsForce(s); err != nil {
 		return err
 	}
-	members, err := x.command().Switchover(orders.Switchover{Shard: ref.Name, Limit: limit, Without: without, IsForced: s.isForced})
+	members, err := x.orderCommand().Switchover(orders.Switchover{Shard: ref.Name, Limit: limit, Without: without, IsForced: s.isForced})
 	if err != nil {
 		return err
 	}
-	t := &show.Table{Columns: "sqss", Names: []string{"member", "paused_ms", "from", "to"}}
-	for _, m := range members {
-		t.Add(show.OrNull(m.Member), show.OrNone(uint64(m.Paused.Milliseconds())), m.From, m.To)
-	}
-	x.out = t.Encode(x.out, "SWITCHOVER")
+	x.out = show.SwitchoverTable(members).Encode(x.out, "SWITCHOVER")
 	return nil
 }

@@ -39,7 +39,7 @@ func (o *operator) Receive(ctx actor.Context) {
 func (p *process) switchOver(text string) *operator {
 	o := &operator{p: p}
 	o.pid = p.spawn(o)
-	p.system.Root.Send(p.console, &console.Command{Req: 1, From: o.pid, Text: text, User: "ops", Admin: true})
+	p.system.Root.Send(p.console, &console.Command{Req: 1, From: o.pid, Text: text, User: "ops", IsAdmin: true})
 	return o
 }
 
@@ -244,7 +244,7 @@ func TestSwitchoverEndsWithItsSession(t *testing.T) {
 		end  func(p *process, o *operator)
 		want string
 	}{
-		"cancel": {func(p *process, o *operator) { p.system.Root.Send(p.console, &console.Interrupt{From: o.pid}) },
+		"cancel": {func(p *process, o *operator) { p.system.Root.Send(p.console, &console.CancelCommand{From: o.pid}) },
 			goNow + "ERROR 57014 canceling statement due to user request\n  SWITCHOVER of shard main was aborted, writes resume\n"},
 		"leaving": {func(p *process, o *operator) { p.stop(o.pid) }, goNow},
 		"the end of the process": {func(p *process, o *operator) { p.stop(p.console) },
@@ -323,8 +323,8 @@ func TestLateCommandsNamePinnedClients(t *testing.T) {
 	} {
 		inProcess(t, "", func(t *testing.T, p *process) {
 			p.lanes[0].set(func(l *fakeLanes) { l.busy = 12 })
-			keeper := frontend.Keeper{Application: frontend.Application{Name: "cron", Database: "app"}, Client: 7, Backend: 11, Reason: "advisory_locks"}
-			guard.Locked(&p.clients[0].mu, func() { p.clients[0].keepers = slices.Repeat([]frontend.Keeper{keeper}, 12) })
+			keeper := frontend.PinnedClient{Application: frontend.Application{Name: "cron", Database: "app"}, Client: 7, Backend: 11, Reason: "advisory_locks"}
+			guard.WithLock(&p.clients[0].mu, func() { p.clients[0].keepers = slices.Repeat([]frontend.PinnedClient{keeper}, 12) })
 			o := p.switchOver(command)
 			time.Sleep(time.Minute)
 			got := o.all()

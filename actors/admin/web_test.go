@@ -10,7 +10,7 @@ import (
 )
 
 func init() {
-	admin.WebHandler = func(ops admin.Operations, profiles bool) http.Handler {
+	admin.WebHandler = func(ops admin.ProcessControl, profiles bool) http.Handler {
 		return web.NewServer(ops, zerolog.Nop()).Handler(profiles)
 	}
 }

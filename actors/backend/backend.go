@@ -4,7 +4,7 @@
 //	                   fencing
 //	               Fence |  ^ (answered)
 //	                     v  |
-//	dialling --login--> idle --(lane grants)--> held --Release--> idle
+//	dialling --login--> idle --(lane grants)--> held --EndLease-> idle
 //	    |                 |                       |                ^
 //	 DialFailed          Lost                    Lost    cleaning--+ (Clean: drain, ROLLBACK, reset query)
 //
@@ -15,8 +15,14 @@
 // server sends in the conversation, and hands it to the holder. The holder writes to the server with Write. Both run on the loop's
 // thread, one at a time.
 //
-// A backend keeps only what outlasts a client (serversession.go). What belongs to one client's use of the connection is in that
-// client's lease, which the backend can ask (holder.go).
+// The Backend itself keeps the socket, the phase, the conversation and the proof. Four parts own the rest, and each states its invariant:
+//
+//	Session    serversession.State   what one client leaves in the server's session for the next
+//	Cleaner    cleanup.Cleaner       the way back into the pool after a client has left
+//	Cancels    CancelSender          cancels, which must not reach the next client
+//	Receipts   receipt.Exchanger     the transaction IDs for resolve_commits
+//
+// What belongs to one client's use of the connection is in that client's lease, which the backend can ask (holder.go).
 package backend
 
 import (
@@ -27,10 +33,13 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
+	"fencepost/actors/backend/cleanup"
 	"fencepost/actors/backend/prepared"
+	"fencepost/actors/backend/receipt"
+	"fencepost/actors/backend/serversession"
 	"fencepost/internal/conversation"
 	"fencepost/internal/eventloop"
-	"fencepost/internal/mono"
+	"fencepost/internal/monotime"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
 )
@@ -60,82 +69,97 @@ type Backend struct {
 	system *actor.ActorSystem
 	mb     *eventloop.Mailbox
 
+	// created is when New was called. The server checks the login after that moment.
+	created monotime.Time
+
 	// dial sets stopDial and dialledAt. The others are there once the login has succeeded.
 	stopDial  context.CancelFunc
 	dialledAt time.Time
-	opened    mono.Time
+	opened    monotime.Time
 	login     *Login
 	addr      net.Addr // where cancels go
 	conn      *eventloop.Conn
 
 	// Every method that ends a phase sets the next one. gone is the last.
 	phase     phase
-	idleSince mono.Time // set whenever the phase becomes idle
-	fence     *fence    // nil unless fencing
-	clean     cleanup   // zero unless cleaning
+	idleSince monotime.Time // set whenever the phase becomes idle
+	fence     *fence        // nil unless fencing
 
 	// writes says that the lane has granted the connection as one to the primary.
 	writes bool
 	// holding is the present or last use by a holder.
-	holding holding
+	holding leaseState
 
-	serverSession
+	// Session is the state that the server's session keeps from one client to the next.
+	Session    serversession.State
 	statements prepared.Cache // prepared on the server under names of ours
 
 	// These follow the server's bytes (stream.go).
 	conversation conversation.Conversation
 	spareAnswers conversation.Answers
 	prelude      runningPrelude
-	// receipts is nil until NoteServer.
-	receipts *receipts
 	// lastCode and saidFatal are what the server has said about its own end. See LastCode and Farewell.
 	lastCode  string
 	saidFatal bool
 
+	// Receipts learns the ID of a transaction before its commit, for resolve_commits.
+	Receipts receipt.Exchanger
+
 	// proof comes from the login and from each fence. It is nil again as soon as the server says something that speaks against it.
 	proof     *Proof
 	shadowed  bool // another pooler is in between; never reset
-	promotion promotion
+	promotion promotionState
 
-	// These are for cancels (cancel.go). holdings counts the holders that the connection has had.
-	leases   CancelLeases
-	leaseID  uint64
-	holdings uint64
-	check    *runningCheck
+	// Cancels keeps a cancel from reaching the next holder.
+	Cancels CancelSender
+	// Cleaner is at work in the phase cleaning.
+	Cleaner cleanup.Cleaner
 
-	// writeIsHeldBack is set while the server has had no byte of what is unanswered. See Withheld.
+	// writeIsHeldBack is set while the server has had no byte of what is unanswered. See IsRequestHeldBack.
 	writeIsHeldBack bool
 
 	alarm eventloop.Timer // of WakeHolderAfter
 	inUse eventloop.Timer // armed while Target.Use counts the connection
-	// The timers of a cleaning act in the moment they fire, because a message could arrive after the step that it was meant for.
-	cleanLimit eventloop.Timer // the present step has taken too long
-	nextCancel eventloop.Timer // the last holder's request is due for a cancel
 
 	// These say how the connection ends.
-	terminated   bool // a client's Terminate was passed on, or StopWork ends the process, so the server's close is no loss
+	terminated   bool // a client's Terminate was passed on, or TerminateRunningRequest ends the process, so the server's close is no loss
 	mayTerminate bool // what was sent to the server ends at a message boundary, so a Terminate may follow
 	silent       bool // see Close.Silent
 	garbled      bool // see Garbled
 
-	// These are for a close without a warning (unwarned.go).
-	closedUnwarnedAt mono.Time
+	// These are for a close without a warning (awaitcrashwarning.go).
+	closedUnwarnedAt monotime.Time
 	delayedEnd       eventloop.Timer
 }
 
 // New makes the actor. The lane spawns it on loop with mailbox mb. It begins to dial when it is started.
 func New(id uint64, deps *Deps, loop eventloop.Loop, mb *eventloop.Mailbox, lane *actor.PID, owner any, target Target) *Backend {
-	b := &Backend{id: id, leases: deps.Leases(), owner: owner, deps: deps, loop: loop, clock: loop.Clock(), mb: mb, lane: lane, target: target}
-	b.verifiedAt = loop.Clock().Now() // The server checks the login after this moment.
-	b.bindTimers()
+	b := &Backend{id: id, owner: owner, deps: deps, loop: loop, clock: loop.Clock(), mb: mb, lane: lane, target: target}
+	b.created = b.clock.Now()
+	b.Cancels = CancelSender{deps: deps, backendID: id, leases: deps.Leases()}
+	b.bindToLoop()
 	return b
 }
 
-func (b *Backend) bindTimers() {
-	b.cleanLimit.Fire = func() { b.mb.Run(b.cleanTooLong) }
-	b.nextCancel.Fire = func() { b.mb.Run(b.cancelDue) }
+// bindToLoop points the parts and the timers at b and its present loop.
+func (b *Backend) bindToLoop() {
+	b.Cancels.callbacks = backendCallbacks{
+		now:        b.loop.Now,
+		post:       b.loop.Post,
+		run:        b.mb.Run,
+		report:     func(m *CancelEnded) { b.send(m) },
+		leaseEnded: b.Cleaner.OnCancelEnded,
+	}
+	b.Cleaner.Bind(cleanup.Deps{
+		Connection:   cleanupAdapter{b},
+		Cancels:      &b.Cancels,
+		Clock:        actorClock{b.loop, b.mb},
+		Conversation: &b.conversation,
+		Session:      &b.Session,
+		Receipts:     &b.Receipts,
+	})
 	b.alarm.Fire = func() { b.mb.Run(b.wakeHolder) }
-	b.inUse.Fire = b.checkUse
+	b.inUse.Fire = b.markUnusedIfIdle
 }
 
 // Receive implements actor.Actor.
@@ -149,21 +173,21 @@ func (b *Backend) Receive(ctx actor.Context) {
 			b.send(&Moved{Backend: b})
 		}
 	case *Clean:
-		b.startCleaning(m)
+		b.startCleanup(cleanup.Options(*m))
 	case *Fence:
 		b.startFence(m)
 	case Hurry:
-		b.hurry()
+		b.Cleaner.StopWaitingForRequest()
 	case *Yield:
-		b.yield(m)
+		b.abortRoutedRead(m)
 	case *Close:
 		b.mayTerminate = m.Goodbye
 		b.silent = m.Silent
 		b.end(true, errors.New(m.Why))
 	case *Cancel:
-		b.startCancel(canceller{holder: m.Holder, done: m.Done, failed: m.Failed})
+		b.startCancel(cancelRequest{holder: m.Holder, onDone: m.Done, onFailure: m.Failed})
 	case *Interrupt:
-		b.interrupt(m)
+		b.cancelForQueryTimeout(m)
 	case *actor.Stopping:
 		b.stop()
 	case *actor.Stopped, *actor.Restarting, *actor.Terminated:
@@ -182,7 +206,7 @@ const peekAfter = 5 * time.Millisecond
 // peekAfter the socket is peeked at, which costs a system call, because the server may have closed it or said that it will.
 // idleFor is the time since IdleSince.
 func (b *Backend) Usable() (idleFor time.Duration, ok bool) {
-	if !b.Resting() || !b.leases.MayBeHandedOn() {
+	if !b.Resting() || !b.Cancels.allowsNextHolder() {
 		return 0, false
 	}
 	idleFor = b.clock.Now().Sub(b.idleSince)
@@ -190,12 +214,12 @@ func (b *Backend) Usable() (idleFor time.Duration, ok bool) {
 }
 
 // IdleSince is when an idle backend was opened, came back from its holder, or answered a query of Fencepost's.
-func (b *Backend) IdleSince() mono.Time { return b.idleSince }
+func (b *Backend) IdleSince() monotime.Time { return b.idleSince }
 
 // becomeIdle ends the last holding for good, so that the connection can be granted again.
 func (b *Backend) becomeIdle() {
 	b.phase = idle
-	b.leases.Leave()
+	b.Cancels.onBackendIdle()
 }
 
 // end closes the connection and tells the holder and the lane. expected says that this is our own decision, and no sign of a failing server.
@@ -210,12 +234,12 @@ func (b *Backend) end(expected bool, why error) {
 		raisedDoubt = b.target.Lost(time.Now())
 	}
 	if !expected {
-		b.endOrphan()
+		b.terminateOrphanedProcess()
 	}
 	holder := b.holding.holder
-	hadWork := b.conversation.Outstanding() > 0 || b.conversation.NeedsSync()
-	if _, standsIn := b.StandsInSince(); standsIn && expected { // Nobody would watch a read that runs on.
-		b.cancelForGood()
+	hadWork := b.conversation.PendingCount() > 0 || b.conversation.NeedsSync()
+	if _, standsIn := b.RoutedReadStart(); standsIn && expected { // Nobody would watch a read that runs on.
+		b.cancelReadBeforeClose()
 	}
 	b.shut()
 	switch {
@@ -241,14 +265,13 @@ func (b *Backend) shut() {
 	if b.stopDial != nil {
 		b.stopDial()
 	}
-	b.loop.StopTimer(&b.cleanLimit)
-	b.loop.StopTimer(&b.nextCancel)
+	b.Cleaner.Stop()
 	b.loop.StopTimer(&b.alarm)
 	b.loop.StopTimer(&b.delayedEnd)
-	b.loop.StopTimer(&b.promotion.timer)
-	b.endUse()
-	b.dropCheck()
-	b.reportCleaned(b.conversation.Answered())
+	b.loop.StopTimer(&b.promotion.electionTimer)
+	b.markUnused()
+	b.Cancels.AbandonSafetyCheck()
+	b.reportRequestStopped(b.conversation.AllAnswered())
 	if b.conn != nil {
 		if b.mayTerminate && b.conn.Queued() == 0 {
 			b.conn.Write(terminate)

@@ -21,7 +21,7 @@ func TestOpen(t *testing.T) {
 			if !isUsable(r.b) || !r.b.Resting() {
 				t.Error("not usable after the login")
 			}
-			if r.b.Login().PID == 0 || r.deps.Names.Value(r.b.Params(), "TimeZone") != "Etc/UTC" {
+			if r.b.Login().PID == 0 || r.deps.Names.Value(r.b.Session.TrackedParams(), "TimeZone") != "Etc/UTC" {
 				t.Errorf("login %+v", r.b.Login())
 			}
 		})
@@ -84,7 +84,7 @@ func TestIdleServerTalks(t *testing.T) {
 		l.say(server(&pgproto3.ParameterStatus{Name: "TimeZone", Value: "Europe/Vienna"}))
 		r.silent(time.Second)
 		r.on(func() {
-			if got := r.deps.Names.Value(r.b.Params(), "TimeZone"); got != "Europe/Vienna" || !isUsable(r.b) {
+			if got := r.deps.Names.Value(r.b.Session.TrackedParams(), "TimeZone"); got != "Europe/Vienna" || !isUsable(r.b) {
 				t.Errorf("TimeZone is %q, usable: %v", got, isUsable(r.b))
 			}
 		})
@@ -115,7 +115,7 @@ func TestLastWords(t *testing.T) {
 			l.say(answer)
 			ready(h)
 			h.release()
-			r.system.Root.Send(r.pid, &backend.Clean{Limit: time.Hour})
+			r.system.Root.Send(r.pid, &backend.Clean{CancelTimeout: time.Hour})
 		}},
 		"FATAL before it is cleaned": {fatal, func(r *rig, _ *lines) {
 			h := r.hold()
@@ -396,13 +396,13 @@ func TestCancelOnItsWay(t *testing.T) {
 		ready(h)
 		h.release()
 		r.on(func() {
-			if isUsable(r.b) || r.b.Cancelling() != 1 {
+			if isUsable(r.b) || r.b.Cancels.InFlight() != 1 {
 				t.Error("usable with a cancel on its way")
 			}
 		})
 		<-r.ended
 		r.on(func() {
-			if !isUsable(r.b) || r.b.Cancelling() != 0 {
+			if !isUsable(r.b) || r.b.Cancels.InFlight() != 0 {
 				t.Error("not usable after the cancel")
 			}
 		})
@@ -423,7 +423,7 @@ func TestCancelUncertain(t *testing.T) {
 		}
 		h.release()
 		r.on(func() {
-			if isUsable(r.b) || !r.b.Spoiled() {
+			if isUsable(r.b) || !r.b.Cancels.HasUnconfirmedCancel() {
 				t.Error("usable after a cancel of unknown fate")
 			}
 		})

@@ -18,7 +18,7 @@ type chunks struct {
 	all [][]byte
 }
 
-func (c *chunks) ServerData(answers conversation.Answers, _ backend.Seen) {
+func (c *chunks) ServerData(answers conversation.Answers, _ backend.AnswerSummary) {
 	c.all = append(c.all, answers.AppendTo(nil))
 }
 
@@ -30,9 +30,9 @@ func TestListeningHolderGetsReadyWhole(t *testing.T) {
 		r.open()
 		c := &chunks{holder: r.hold()}
 		r.on(func() {
-			r.b.Release(backend.Leftovers{})
-			r.b.Serve(c, nil)
-			r.b.NoteListening()
+			r.b.EndLease(backend.StateLeftByHolder{})
+			r.b.BeginLease(c, nil)
+			r.b.Session.NoteListening()
 		})
 		c.send(&pgproto3.Query{String: "LISTEN a"})
 		want := slices.Concat(wire.AppendCommandComplete(nil, "LISTEN"), server(atRest))

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/actors/backend"
+	"fencepost/actors/backend/cleanup"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/wire"
 )
@@ -72,7 +73,7 @@ func TestClean(t *testing.T) {
 				}
 				h.send(tc.late...)
 				h.release()
-				r.system.Root.Send(r.pid, &backend.Clean{Limit: 2 * time.Second})
+				r.system.Root.Send(r.pid, &backend.Clean{CancelTimeout: 2 * time.Second})
 				hear[*backend.Cleaned](r)
 				next := r.hold()
 				if got := next.ask("SHOW application_name"); got != "" {
@@ -102,7 +103,7 @@ func TestCleanRunsTheResetQuery(t *testing.T) {
 		h := r.hold()
 		h.ask("SET app.mark = 'theirs'; BEGIN")
 		h.release()
-		r.system.Root.Send(r.pid, &backend.Clean{Reset: "DISCARD ALL", Limit: time.Second})
+		r.system.Root.Send(r.pid, &backend.Clean{ResetQuery: "DISCARD ALL", CancelTimeout: time.Second})
 		hear[*backend.Cleaned](r)
 		if got := r.hold().ask("SHOW app.mark"); got != "42704" {
 			t.Errorf("the last client's mark is still there: %q", got)
@@ -116,7 +117,7 @@ func TestCleanResetFails(t *testing.T) {
 		r.watched()
 		r.open()
 		r.hold().release()
-		r.system.Root.Send(r.pid, &backend.Clean{Reset: "nonsense", Limit: time.Second})
+		r.system.Root.Send(r.pid, &backend.Clean{ResetQuery: "nonsense", CancelTimeout: time.Second})
 		if m := hear[*backend.Lost](r); !m.Expected || m.Doubts || len(r.doubts) > 0 {
 			t.Errorf("%+v, doubt raised %d times", m, len(r.doubts))
 		}
@@ -131,7 +132,7 @@ func TestCleanWaitsForWhatRuns(t *testing.T) {
 		h.send(query("BEGIN; SELECT pg_sleep(1000), 'x'"))
 		h.release()
 		began := time.Now()
-		r.system.Root.Send(r.pid, &backend.Clean{Limit: 2 * time.Second})
+		r.system.Root.Send(r.pid, &backend.Clean{CancelTimeout: 2 * time.Second})
 		r.silent(999 * time.Second)
 		hear[*backend.Cleaned](r)
 		if took := time.Since(began); took < 1000*time.Second {
@@ -152,7 +153,7 @@ func TestCleanCancelsAtOnce(t *testing.T) {
 		h.send(query("SELECT pg_sleep(1000), 'x'"))
 		h.release()
 		began := time.Now()
-		r.system.Root.Send(r.pid, &backend.Clean{Limit: 2 * time.Second})
+		r.system.Root.Send(r.pid, &backend.Clean{CancelTimeout: 2 * time.Second})
 		hear[*backend.Cleaned](r)
 		if took := time.Since(began); took > time.Second {
 			t.Errorf("it took %v", took)
@@ -207,7 +208,7 @@ func TestCleanWhenACancelEndsAsTheNextIsDue(t *testing.T) {
 				h.send(query(c.sql))
 				synctest.Wait()
 				h.release()
-				r.system.Root.Send(r.pid, &backend.Clean{Reset: c.reset, Limit: 2 * time.Second, Cancel: true})
+				r.system.Root.Send(r.pid, &backend.Clean{ResetQuery: c.reset, CancelTimeout: 2 * time.Second, ForceCancel: true})
 				hear[*backend.Cleaned](r)
 			})
 		})
@@ -215,23 +216,27 @@ func TestCleanWhenACancelEndsAsTheNextIsDue(t *testing.T) {
 }
 
 // slowQuestion takes longer than any statement of a test.
-type slowQuestion struct{ *backend.ServerCommits }
+type slowQuestion struct {
+	*backend.ServerCancelCoordinator
+}
 
-func (slowQuestion) Activity(ctx context.Context, _ backend.Target) (backend.Activity, error) {
+func (slowQuestion) QueryActivity(ctx context.Context, _ backend.Target) (backend.ServerActivity, error) {
 	<-ctx.Done()
-	return backend.Activity{}, ctx.Err()
+	return backend.ServerActivity{}, ctx.Err()
 }
 
 // No answer to the question whether a statement commits is ever about the one that runs: the pipeline has a limit all the same.
 func TestCleanGivesUpOnAPipeline(t *testing.T) {
 	bubble(t, func(r *rig) {
-		r.deps.CancelVanished, r.deps.Commits = func() bool { return true }, slowQuestion{&backend.ServerCommits{}}
+		r.deps.CancelVanished, r.deps.Commits = func() bool { return true }, slowQuestion{&backend.ServerCancelCoordinator{}}
 		r.open()
 		h := r.hold()
 		h.send(slices.Repeat(messages{query("SELECT pg_sleep(1), 'x'")}, 20)...)
-		r.on(func() { r.b.Release(backend.Leftovers{Unanswered: backend.Unanswered{MayCommit: true}}) })
+		r.on(func() {
+			r.b.EndLease(backend.StateLeftByHolder{Unanswered: cleanup.UnansweredRequests{MayCommit: true}})
+		})
 		began := time.Now()
-		r.system.Root.Send(r.pid, &backend.Clean{Limit: 2 * time.Second})
+		r.system.Root.Send(r.pid, &backend.Clean{CancelTimeout: 2 * time.Second})
 		hear[*backend.Lost](r)
 		if took := time.Since(began); took > 5*time.Second {
 			t.Errorf("it took %v", took)
@@ -248,7 +253,7 @@ func TestPatientClean(t *testing.T) {
 		h.send(query("SELECT pg_sleep(100), 'x'"))
 		h.release()
 		began := time.Now()
-		r.system.Root.Send(r.pid, &backend.Clean{Limit: 2 * time.Second, Patient: true})
+		r.system.Root.Send(r.pid, &backend.Clean{CancelTimeout: 2 * time.Second, LetStatementFinish: true})
 		r.silent(99 * time.Second)
 		hear[*backend.Cleaned](r)
 		if took := time.Since(began); took < 99*time.Second {
@@ -271,9 +276,9 @@ func TestCleanGivesUp(t *testing.T) {
 				ready(h)
 				h.release()
 				began := time.Now()
-				r.system.Root.Send(r.pid, &backend.Clean{Limit: 2 * time.Second, Patient: patient})
+				r.system.Root.Send(r.pid, &backend.Clean{CancelTimeout: 2 * time.Second, LetStatementFinish: patient})
 				hear[*backend.Lost](r)
-				if took := time.Since(began); took > backend.OwnQueryLimit+time.Second {
+				if took := time.Since(began); took > cleanup.InternalQueryTimeout+time.Second {
 					t.Errorf("it took %v", took)
 				}
 			})
@@ -290,7 +295,7 @@ func TestCleanOfWhatCannotBeTold(t *testing.T) {
 		copying(h)
 		h.send(&pgproto3.CopyData{Data: []byte("1\n")}, &pgproto3.Sync{})
 		h.release()
-		r.system.Root.Send(r.pid, &backend.Clean{Limit: 2 * time.Second})
+		r.system.Root.Send(r.pid, &backend.Clean{CancelTimeout: 2 * time.Second})
 		hear[*backend.Lost](r)
 	})
 }

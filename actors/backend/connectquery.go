@@ -56,8 +56,8 @@ func (q *ConnectQuery) names(setting string) bool {
 	if q == nil {
 		return false
 	}
-	r := sqltext.Read([]byte(q.SQL), nil).Session
-	return r != nil && slices.Contains(r.Names, setting)
+	r := sqltext.Analyze([]byte(q.SQL), nil).Session
+	return r != nil && slices.Contains(r.SettingNames, setting)
 }
 
 // run runs the query and returns the settings that it left.
@@ -69,9 +69,9 @@ func (q *ConnectQuery) run(ctx context.Context, c *pgconn.PgConn, params map[str
 	if err := c.Exec(ctx, query).Close(); err != nil {
 		return nil, fmt.Errorf("connect_query: %w", err)
 	}
-	rows, err := rowsOf(ctx, c, q.settingsQuery(true))
+	rows, err := queryRows(ctx, c, q.settingsQuery(true))
 	if lacksPrivilege(err) {
-		rows, err = rowsOf(ctx, c, q.settingsQuery(false))
+		rows, err = queryRows(ctx, c, q.settingsQuery(false))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("settings of connect_query: %w", err)
@@ -89,13 +89,13 @@ func (q *ConnectQuery) run(ctx context.Context, c *pgconn.PgConn, params map[str
 // these are the ones that its text names.
 func (q *ConnectQuery) settingsQuery(mayList bool) string {
 	var sql strings.Builder
-	sql.WriteString(ownsql.ReadCommitted + ";") // any other setting of ours would show up in the answer
+	sql.WriteString(ownsql.SetReadCommitted + ";") // any other setting of ours would show up in the answer
 	sql.WriteString("SELECT n, pg_catalog.current_setting(n, true) FROM (SELECT 'role' WHERE current_user OPERATOR(pg_catalog.<>) session_user")
 	if mayList {
 		sql.WriteString(" UNION SELECT name FROM pg_catalog.pg_show_all_settings() WHERE source OPERATOR(pg_catalog.=) 'session'")
 	}
-	if r := sqltext.Read([]byte(q.SQL), nil).Session; r != nil {
-		for _, name := range r.Names {
+	if r := sqltext.Analyze([]byte(q.SQL), nil).Session; r != nil {
+		for _, name := range r.SettingNames {
 			isListed := mayList && !strings.Contains(name, ".") // the server does not list an application's own
 			if !isListed && name != "role" {
 				sql.WriteString(" UNION SELECT ")

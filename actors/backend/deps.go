@@ -8,8 +8,9 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/backend/cancellease"
+	"fencepost/actors/backend/serversession"
+	"fencepost/internal/connreserve"
 	"fencepost/internal/eventloop"
-	"fencepost/internal/room"
 	"fencepost/internal/tracing"
 )
 
@@ -17,17 +18,17 @@ import (
 type Deps struct {
 	Group       Sockets
 	Dialer      Dialer
-	Names       Names
+	Names       serversession.TrackedParamNames
 	Log         zerolog.Logger
 	CancelLimit func() time.Duration // cancel_ack_timeout
 	// CancelVanished says whether what a client that vanished was running is cancelled (cancel_on_disconnect).
 	CancelVanished func() bool
-	Commits        Commits             // nil: no server has a synchronous standby
-	Orphans        *Orphans            // nil: the processes of lost connections are left alone, and nobody calls StopWork
-	Room           *room.Room          // nil: the pools make no way for the check before a cancel
-	Cancels        *atomic.Int64       // CancelRequests on their way, and the checks before them
-	Tracer         *tracing.Tracer     // may be nil
-	Leases         func() CancelLeases // of one backend: new(cancellease.Machine)
+	Commits        CancelSafetyCoordinator   // nil: no server has a synchronous standby
+	Orphans        *OrphanTerminator         // nil: the processes of lost connections are left alone, and nobody calls TerminateRunningRequest
+	Room           *connreserve.SlotRequests // nil: the pools make no way for the check before a cancel
+	Cancels        *atomic.Int64             // CancelRequests on their way, and the checks before them
+	Tracer         *tracing.Tracer           // may be nil
+	Leases         func() CancelLeases       // of one backend: new(cancellease.Machine)
 }
 
 // CancelLeases say when a backend may be handed on although cancels were sent for it (package cancellease).

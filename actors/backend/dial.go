@@ -15,28 +15,29 @@ func (b *Backend) dial() {
 	ended := func(login *Login, err error) {
 		posted := b.loop.Post(func() {
 			b.mb.Run(func() {
-				defer login.discard() // unless it was adopted, also if that has failed halfway
-				b.dialled(login, err)
+				defer login.discard() // This closes the socket unless it was adopted, even if the adoption has failed halfway.
+				b.onDialResult(login, err)
 			})
 		})
 		if !posted {
 			login.discard()
 		}
 	}
-	// A panic counts as a failed login, after which the pool backs off. It would replace a failed actor at once, again and again.
+	// A panic counts as a failed login, after which the pool backs off. If the actor failed instead, the pool would replace it at once,
+	// again and again.
 	guard.Go(func(p *guard.Panic) { ended(nil, p) }, func() {
 		defer stop()
 		ended(b.deps.Dialer.Dial(ctx, b.target))
 	})
 }
 
-// dialled takes the result of the login, on the loop.
-func (b *Backend) dialled(login *Login, err error) {
+// onDialResult handles the result of the login. It runs on the event loop.
+func (b *Backend) onDialResult(login *Login, err error) {
 	if b.phase != dialling {
 		return
 	}
 	if err == nil {
-		err = b.adopt(login)
+		err = b.adoptConnection(login)
 	}
 	if err != nil {
 		e, rejected := loginError(err)
@@ -50,8 +51,8 @@ func (b *Backend) dialled(login *Login, err error) {
 	b.send(&Opened{Backend: b})
 }
 
-// adopt puts the login's socket on the loop.
-func (b *Backend) adopt(login *Login) error {
+// adoptConnection registers the login's socket with the event loop, and initializes the backend's state from the login.
+func (b *Backend) adoptConnection(login *Login) error {
 	b.addr = cancelAddr(login.Conn)
 	socket, err := b.deps.Group.Socket(login.Conn)
 	if err != nil {
@@ -70,10 +71,10 @@ func (b *Backend) adopt(login *Login) error {
 		b.target.Name = login.Name
 	}
 	b.setProof(login.Proof)
-	if login.Params[hotStandby] == "off" && !b.shadowed { // another pooler may repeat what a server told it long ago
+	if login.Params[inHotStandbyParam] == "off" && !b.shadowed { // Another pooler in front of the server may report a value that it cached long ago.
 		b.promotion.outOfRecovery = true
 	}
-	b.beginSession()
+	b.initSessionState()
 	b.conversation.Reset()
 	b.statements.Conversation = &b.conversation
 	return nil

@@ -32,12 +32,6 @@ func (b *Backend) Garbled() bool { return b.garbled }
 // Silent reports whether the connection was closed because its server, a standby, has stopped answering.
 func (b *Backend) Silent() bool { return b.silent }
 
-// Cancelling is the number of cancels on their way. Until there is none the backend must be cleaned before it is granted.
-func (b *Backend) Cancelling() int { return b.leases.InFlight() }
-
-// Spoiled reports whether a cancel may arrive at any time: the backend must be closed.
-func (b *Backend) Spoiled() bool { return b.leases.Spoiled() }
-
 // Host is the configured host the backend was opened to.
 func (b *Backend) Host() string { return b.target.Host }
 
@@ -61,7 +55,7 @@ func (b *Backend) Proof() *Proof { return b.proof }
 func (b *Backend) Shadowed() bool { return b.shadowed }
 
 // OpenedAt is when the login finished.
-func (b *Backend) OpenedAt() time.Time { return b.opened.Time() }
+func (b *Backend) OpenedAt() time.Time { return b.opened.ToTime() }
 
 // Addrs are the server's and our address of the connection.
 func (b *Backend) Addrs() (remote, local netip.AddrPort) {
@@ -77,7 +71,7 @@ func (b *Backend) Resting() bool {
 }
 
 // AtBoundary reports whether the last answer that has passed ends a message.
-func (b *Backend) AtBoundary() bool { return b.conversation.AtBoundary() }
+func (b *Backend) AtBoundary() bool { return b.conversation.AtMessageBoundary() }
 
 // Queued is the number of bytes written and not taken by the kernel.
 func (b *Backend) Queued() int {

@@ -20,7 +20,7 @@ type fence struct {
 	asked time.Time
 	rows  int
 	check bool   // see Fence
-	brief bool   // role.BriefQuery was sent
+	brief bool   // role.AuroraRecheckQuery was sent
 	proof *Proof // of the first row
 	err   error  // the first thing that went wrong
 }
@@ -32,19 +32,19 @@ func (b *Backend) startFence(m *Fence) {
 	switch {
 	case b.phase == gone:
 		return // Lost answers, or DialFailed did
-	case b.phase != idle || !b.leases.MayBeHandedOn():
+	case b.phase != idle || !b.Cancels.allowsNextHolder():
 		b.send(&Fenced{Backend: b, ID: m.ID, Err: errNotIdle})
 		return
 	}
 	b.phase = fencing
 	b.fence = &fence{id: m.ID, check: m.Check, brief: m.Brief && b.proof != nil, asked: b.loop.Now()}
 	b.conversation.Reset()
-	b.conversation.Sent(wire.MsgQuery)
+	b.conversation.NoteSent(wire.MsgQuery)
 	sql := ownsql.Prologue + cmp.Or(b.login.Query, role.IdentityQuery)
 	if m.Check {
 		sql = m.Query
 	} else if b.fence.brief {
-		sql = ownsql.Prologue + role.BriefQuery
+		sql = ownsql.Prologue + role.AuroraRecheckQuery
 	}
 	b.writes = false // of the last lease
 	b.conn.Write(wire.AppendQuery(nil, sql))
@@ -77,7 +77,7 @@ func (b *Backend) fenceRows(a *conversation.Answer) {
 		return
 	}
 	if f.brief {
-		if b.proof != nil && b.proof.Unchanged(row.Values) {
+		if b.proof != nil && b.proof.MatchesAuroraRecheckRow(row.Values) {
 			f.proof = b.proof
 		}
 		return

@@ -165,7 +165,7 @@ func standbyIdentity() fakepg.Identity {
 // Whatever answers a fence, and in whatever pieces, the backend counts as neither usable nor at rest before the end of it.
 // Only one row that makes sense is a proof; after any other answer nothing is known.
 func TestFenceAnswers(t *testing.T) {
-	reduced := role.Fallback(role.IdentityQuery, pgerr.InsufficientPrivilege, "pg_control_system")
+	reduced := role.FallbackQuery(role.IdentityQuery, pgerr.InsufficientPrivilege, "pg_control_system")
 	row := identityRow(fakepg.Ordinary())
 	denied := &pgproto3.ErrorResponse{Severity: "ERROR", SeverityUnlocalized: "ERROR", Code: pgerr.InsufficientPrivilege, Message: "permission denied"}
 	for name, tc := range map[string]struct {

@@ -3,120 +3,111 @@ package backend
 import (
 	"time"
 
-	"fencepost/internal/catalog"
+	"fencepost/actors/backend/cleanup"
+	"fencepost/actors/backend/serversession"
 	"fencepost/internal/conversation"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/state"
 	"fencepost/internal/tracing"
 )
 
-// This file has what a holder does with a backend, from Serve to Release. The holder is as a rule a client's session. It gets the
-// backend from the lane, which is the actor of the pool on this event loop. A host is elected when Fencepost has chosen it as the primary.
+// This file has the methods that a holder calls on a backend, from BeginLease to EndLease. The holder is usually a client's session. It
+// gets the backend from the lane, which is the pool's actor on this event loop. A host is elected when Fencepost has chosen it as the
+// primary.
 
-// Holder is who holds a backend, on the same loop. Its methods are called from the callbacks of the backend's socket.
+// Holder is the current user of a backend. It runs on the same event loop, and the backend calls its methods directly, mostly from the
+// callbacks of the backend's socket.
 type Holder interface {
-	// ServerData delivers answers that the conversation has already noted. They are valid until it returns, and it may change the slice.
-	ServerData(answers conversation.Answers, seen Seen)
-	// ServerDrained says that Write will take more after it has reported false.
+	// ServerData delivers answers that the conversation has already tracked. They are valid only during the call. The holder may modify the
+	// slice.
+	ServerData(answers conversation.Answers, seen AnswerSummary)
+	// ServerDrained says that Backend.Write, which has returned false, can take more bytes again.
 	ServerDrained()
 	// ServerLost says that the connection is gone, and err says how. The backend is no longer held.
 	ServerLost(err *pgerr.Error)
 }
 
-// Sleeper is a Holder that calls WakeHolderAfter.
-type Sleeper interface{ Woken() }
+// WakeableHolder is a Holder that calls WakeHolderAfter.
+type WakeableHolder interface{ OnWakeTimer() }
 
-// Client answers the backend's questions about the client that it serves. Some of the server's answers must be dealt with before they
-// are noted and delivered, and what to do with them depends on what the client has sent and heard.
-type Client interface {
+// ClientState lets a backend query the state of the client that it serves. The backend must handle some of the server's answers before they
+// are tracked and delivered, and the handling depends on what the client has sent and received.
+type ClientState interface {
 	// AnswerHasBegun reports whether the client has got a part of the present answer.
 	AnswerHasBegun() bool
-	// UnansweredRequest returns the client's present request, or nil if that is not kept.
+	// UnansweredRequest returns the client's current request, or nil if no copy of the request is kept.
 	UnansweredRequest() []byte
-	// MayChangeCatalog reports whether the open transaction may have run DDL. Seen.Committed is then reliable.
+	// MayChangeCatalog reports whether the open transaction may have run DDL. AnswerSummary.Committed is then reliable.
 	MayChangeCatalog() bool
-	// InOwnTransaction reports whether the open READ ONLY transaction is Fencepost's own, so that the refusal of a write says nothing
-	// about the server's role.
-	InOwnTransaction() bool
-	// MayHaveWritten reports whether an unanswered request may write. It is asked only while the backend is Unelected.
+	// InReadOnlyReplay reports whether Fencepost itself opened the current READ ONLY transaction, to repeat a read. A refused write then
+	// says nothing about the server's role.
+	InReadOnlyReplay() bool
+	// MayHaveWritten reports whether an unanswered request may write. It is called only while Backend.IsHostUnelected is true.
 	MayHaveWritten() bool
-	// NoteError is told of an error of Fencepost's own that the client gets in place of the server's, and of a pgerr.Ailment.
+	// NoteError is called with each error that Fencepost sends to the client in place of the server's error. It is also called with each
+	// server error that pgerr.AsServerFault classifies as a fault.
 	NoteError(e *pgerr.Error)
 }
 
-// holding is what the backend itself notes about one holder. Serve begins it anew, and it stays until the cleaning after that holder is over.
-type holding struct {
-	holder Holder // nil unless the phase is held
-	client Client // likewise; also nil for a holder that serves no client
+// leaseState is the backend's own state for one lease. BeginLease resets it, and it stays valid until the cleanup after the lease is over.
+type leaseState struct {
+	holder Holder      // nil unless the phase is held
+	client ClientState // nil unless the phase is held and the holder serves a client
 
-	pins    state.Pins // see NotePins
-	standIn standIn
-	answer  heldAnswer
-	// wantsCancel is set if the client has asked to cancel requests that are still unanswered.
-	wantsCancel bool
-	// wasAnswered is set once the server has been ready for a query of this holder's. From then on, its idle time is the holder's.
+	pins         state.Pins // see SetPinReasons
+	routedRead   routedRead
+	confirmation answerConfirmation
+	// clientRequestedCancel is set if the holder has asked to cancel requests that are still unanswered, for its client or for
+	// query_timeout.
+	clientRequestedCancel bool
+	// wasAnswered is set once the server has sent a ReadyForQuery during this lease. From then on, an idle_session_timeout is caused by the
+	// holder and not by the time in the pool, so the client gets that error.
 	wasAnswered bool
-	// rules are those of the gate that are in force. screen counts while the screenRule is among them.
-	rules  rules
-	screen screen
+	// gateRules are the enabled rules of the answer gate. commitFilter is valid only while they include commitFilterRule.
+	gateRules    gateRules
+	commitFilter commitFilter
 
-	// cleaned is the function of StopWork, or nil.
-	cleaned func(hasStopped bool)
-	// awaitsSignal is set while StopWork tries to terminate the process. A cancel would let its next request begin.
-	awaitsSignal bool
+	// onStopped is the pending callback of TerminateRunningRequest, or nil.
+	onStopped func(hasStopped bool)
 
-	// abandoned and trace describe what the holder has left unanswered.
-	abandoned Unanswered
-	trace     tracing.Context
-	// ownTransactionIsOpen is what the client's InOwnTransaction said at its end.
-	ownTransactionIsOpen bool
+	// abandonedRequests describes the requests that the holder has left unanswered, and trace is their trace context.
+	abandonedRequests cleanup.UnansweredRequests
+	trace             tracing.Context
+	// inReadOnlyReplay keeps the result of ClientState.InReadOnlyReplay from the end of the lease.
+	inReadOnlyReplay bool
 }
 
-func (h *holding) forgetHolder() {
+func (h *leaseState) forgetHolder() {
 	h.holder = nil
 	h.client = nil
-	h.standIn.client = nil
+	h.routedRead.client = nil
 }
 
-// Leftovers is what a holder leaves behind on a connection. The zero value is nothing.
-type Leftovers struct {
-	// Residue must be removed before another client uses the connection.
-	Residue Residue
-	// NeedsReset says that the session has more state than the backend's Settings say. The next cleaning resets it.
+// StateLeftByHolder describes what a holder leaves behind on a connection. The zero value means that it leaves nothing.
+type StateLeftByHolder struct {
+	// Leftovers must be removed before another client uses the connection.
+	Leftovers serversession.Leftovers
+	// NeedsReset says that the session has state beyond the settings that the backend tracks. The next cleanup resets the session.
 	NeedsReset bool
 	// Unanswered describes the requests that the server is still working on, if there are any.
-	Unanswered Unanswered
+	Unanswered cleanup.UnansweredRequests
 }
 
-// Unanswered describes requests that the server has not answered, for the decision whether they may be cancelled.
-type Unanswered struct {
-	// MayCommit says that they may commit something. The other fields count only then.
-	MayCommit bool
-	// CommitsInSteps says that a cancel could leave one of them half done, as it leaves an invalid index.
-	CommitsInSteps bool
-	// Access says whether they can write.
-	Access catalog.Access
-	// Deadline is when they exceed query_timeout. It is zero if there is no such limit.
-	Deadline time.Time
-}
-
-// Serve makes h the holder. Only the one to whom the lane has granted the backend may call it. client is nil if h serves no client.
-func (b *Backend) Serve(h Holder, client Client) {
+// BeginLease makes h the holder. It may be called only by the actor to which the lane has granted the backend. client is nil if h serves no
+// client.
+func (b *Backend) BeginLease(h Holder, client ClientState) {
 	b.phase = held
-	b.holding = holding{} // in place: a literal with fields would be built elsewhere and copied
-	b.holding.holder, b.holding.client = h, client
-	if b.Unelected() {
-		b.holding.rules = electionRule
+	b.holding = leaseState{} // This clears it in place. A literal with fields would be built elsewhere and copied.
+	b.holding.holder = h
+	b.holding.client = client
+	if b.IsHostUnelected() {
+		b.holding.gateRules = electionRule
 	}
-	b.holdings++
+	b.Cancels.onLeaseBegun()
 	b.conversation.Reset()
-	// The lane grants no backend with a cancel in flight (see Usable), so this can only report a bug.
-	if noCancelInFlight := b.leases.Hold(b.holdings); !noCancelInFlight {
-		b.deps.Log.Error().Uint64("backend", b.id).Msg("lease: handed on with a cancel in flight")
-	}
 }
 
-// Holder returns the present one, or nil.
+// Holder returns the current holder, or nil.
 func (b *Backend) Holder() Holder {
 	if b.phase != held {
 		return nil
@@ -124,25 +115,25 @@ func (b *Backend) Holder() Holder {
 	return b.holding.holder
 }
 
-// Release ends the holding. The holder must hand the backend back to the lane (lane.Checkin) in the same turn of the loop.
-func (b *Backend) Release(leftovers Leftovers) {
-	b.ownResidue |= leftovers.Residue
-	b.needsReset = b.needsReset || leftovers.NeedsReset
-	b.holding.abandoned = leftovers.Unanswered
-	if b.deps.Tracer != nil && b.conversation.Outstanding() > 0 {
+// EndLease ends the holder's use of the backend. The holder must hand the backend back to the lane (lane.Checkin) in the same turn of the
+// loop.
+func (b *Backend) EndLease(leftovers StateLeftByHolder) {
+	b.Session.NoteLeftovers(leftovers.Leftovers, leftovers.NeedsReset)
+	b.holding.abandonedRequests = leftovers.Unanswered
+	if b.deps.Tracer != nil && b.conversation.PendingCount() > 0 {
 		b.holding.trace = b.traceParent()
 	}
-	b.holding.ownTransactionIsOpen = !b.conversation.Idle() && b.inOwnTransaction()
+	b.holding.inReadOnlyReplay = !b.conversation.Idle() && b.inReadOnlyReplay()
 	b.holding.forgetHolder()
 	b.holding.pins = 0
 	b.prelude.abandon()
-	if b.alarm.Armed() || b.promotion.timer.Armed() {
+	if b.alarm.Armed() || b.promotion.electionTimer.Armed() {
 		b.loop.StopTimer(&b.alarm)
-		b.loop.StopTimer(&b.promotion.timer)
+		b.loop.StopTimer(&b.promotion.electionTimer)
 	}
 	if b.phase == held {
-		b.phase = left // it needs a cleaning, unless nothing is under way and the server has not announced its end
-		if b.conversation.Idle() && b.conversation.AtBoundary() && b.lastCode == "" {
+		b.phase = left // The backend needs a cleanup, unless nothing is under way and the server has not announced the end of the connection.
+		if b.conversation.Idle() && b.conversation.AtMessageBoundary() && b.lastCode == "" {
 			b.becomeIdle()
 		}
 		b.idleSince = b.clock.Now()
@@ -152,46 +143,50 @@ func (b *Backend) Release(leftovers Leftovers) {
 	}
 }
 
-// NotePins notes why the holder keeps the backend between transactions, for the lane and the console. Release clears it.
-func (b *Backend) NotePins(pins state.Pins) { b.holding.pins = pins }
+// SetPinReasons records why the holder keeps the backend between transactions, for the lane and the console. EndLease clears the reasons.
+func (b *Backend) SetPinReasons(pins state.Pins) { b.holding.pins = pins }
 
-// Pins returns what NotePins was given.
-func (b *Backend) Pins() state.Pins { return b.holding.pins }
+// PinReasons returns what SetPinReasons was given.
+func (b *Backend) PinReasons() state.Pins { return b.holding.pins }
 
-// Write sends p to the server. It reports false when bytes stay queued. The holder must then pause its client until ServerDrained.
+// Write sends p to the server, after a queued Prelude if there is one. While Outdated is true, the bytes are held back. Write reports false
+// when bytes stay queued. The holder must then pause its client until ServerDrained.
 func (b *Backend) Write(p []byte) bool {
-	nothingElseUnderWay := b.beginUse()
+	nothingElseUnderWay := b.markInUse()
 	if b.Outdated() {
 		b.conn.Hold(true)
 		b.writeIsHeldBack = b.writeIsHeldBack || nothingElseUnderWay
 	}
 	if b.prelude.isUnsent {
-		p = b.putPreludeInFrontOf(p)
+		p = b.prependPrelude(p)
 	}
 	return b.conn.Write(p)
 }
 
-// Terminate passes a client's Terminate on, once. The server's close that follows is no loss.
-func (b *Backend) Terminate() {
+// SendTerminate forwards a client's Terminate to the server, at most once. The server's close that follows does not count as a lost
+// connection.
+func (b *Backend) SendTerminate() {
 	if !b.terminated {
 		b.terminated = true
 		b.Write(terminate)
 	}
 }
 
-// Outdated implements eventloop.Doubter. It reports whether Fencepost's knowledge of the primary is too old to act on, because this
-// process was paused or the idle shard is probed less often. What a holder sends must wait then. A fence, which is the query that
-// checks the server's role, does not wait, because its answer may end the wait.
+// Outdated implements eventloop.Doubter. It reports whether Fencepost's knowledge of the primary is too old to act on, because this process
+// was paused or the idle shard is probed less often. The holder's bytes are then held back. A fence is not held back, because its answer
+// may end the wait.
 func (b *Backend) Outdated() bool {
 	return b.phase != fencing && b.target.StoodStill != nil && b.target.StoodStill(b.writes)
 }
 
-// Withheld reports whether the server has had no byte of what is unanswered, because all of it was held back while b was Outdated.
-func (b *Backend) Withheld() bool { return b.writeIsHeldBack }
+// IsRequestHeldBack reports whether it is certain that the server has received no byte of the unanswered requests, because they were all
+// held back while Outdated was true. That is known only if the connection counted as unused before them (see markInUse).
+func (b *Backend) IsRequestHeldBack() bool { return b.writeIsHeldBack }
 
-// Proceed sends what was held back, because the server is still the primary. It checks Outdated again, since the caller's view may be
-// older than the standstill. It also delivers an answer that has waited for the election of its host.
-func (b *Backend) Proceed() {
+// ResumeHeldTraffic sends the bytes that were held back while Outdated was true. The lane calls it for connections that may still be used.
+// It checks Outdated again, since the lane's view may be older than the pause of this process. It also delivers an answer that has waited
+// for the election of its host, if that host is now elected.
+func (b *Backend) ResumeHeldTraffic() {
 	b.resumeIfElected()
 	if b.conn != nil && !b.Outdated() {
 		b.writeIsHeldBack = false
@@ -199,23 +194,28 @@ func (b *Backend) Proceed() {
 	}
 }
 
-// ControlFlow pauses or resumes reading from the server, depending on whether the holder can take more bytes. The server also stays
-// paused while its answer waits for an election or a confirmation. It is not paused while a Yield waits for the end of a message.
-func (b *Backend) ControlFlow(canTakeMore bool) {
-	answerWaits := b.promotion.timer.Armed() || b.holding.answer.isHeld
-	if (canTakeMore || b.Yielded() != 0) && !answerWaits {
+// SetHolderReady pauses or resumes reading from the server, depending on whether the holder can take more bytes. Reading also stays paused
+// while an answer is held back until its host is elected, or until a standby's read is confirmed as visible on the primary. After a read on
+// a standby was aborted, reading continues to the end of a message even if canTakeMore is false.
+//
+// A pause may also send a commit that was waiting for its receipt (see receipt.Exchanger.CommitWithoutReceipt).
+func (b *Backend) SetHolderReady(canTakeMore bool) {
+	answerWaits := b.promotion.electionTimer.Armed() || b.holding.confirmation.isHeld
+	if (canTakeMore || b.ReadAbortCause() != 0) && !answerWaits {
 		b.conn.Resume()
 	} else {
-		b.commitWithoutReceipt()
+		if b.phase != gone && !b.PreludeMayStillFail() {
+			b.writeReceiptMessages(b.Receipts.CommitWithoutReceipt())
+		}
 		b.conn.Pause()
 	}
 }
 
-// WakeHolderAfter calls the holder's Woken after d, unless the holding ends first. It replaces an earlier call.
+// WakeHolderAfter calls the holder's OnWakeTimer after d, unless the lease ends first. It replaces the timer of an earlier call.
 func (b *Backend) WakeHolderAfter(d time.Duration) { b.loop.SetTimer(&b.alarm, d) }
 
 func (b *Backend) wakeHolder() {
-	if sleeper, ok := b.holding.holder.(Sleeper); ok {
-		sleeper.Woken()
+	if sleeper, ok := b.holding.holder.(WakeableHolder); ok {
+		sleeper.OnWakeTimer()
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 	"fencepost/internal/ownsql"
 	"fencepost/internal/role"
-	"fencepost/internal/side"
+	"fencepost/internal/sideconn"
 )
 
 // identify asks a server that has just been logged in to who it is, and returns which query it understood. The question
@@ -19,23 +19,23 @@ import (
 func identify(ctx context.Context, c *pgconn.PgConn, dedicated bool) (*Proof, string, error) {
 	prologue := ownsql.Prologue
 	if dedicated {
-		prologue += ownsql.SessionSettings(c.PID(), ownsql.Setting{Name: "role", Value: "none"}) + ";"
+		prologue += ownsql.SessionSetupQuery(c.PID(), ownsql.Setting{Name: "role", Value: "none"}) + ";"
 	}
 	query, asked := role.IdentityQuery, time.Now()
-	results, err := c.Exec(ctx, prologue+role.AuroraCheck+";"+query).ReadAll()
+	results, err := c.Exec(ctx, prologue+role.DetectAuroraQuery+";"+query).ReadAll()
 	ask := func(other string) {
 		query, asked = other, time.Now()
 		results, err = c.Exec(ctx, prologue+query).ReadAll()
 	}
-	if slices.ContainsFunc(results, isTrue) { // only AuroraCheck has a result of one boolean
-		ask(role.AuroraQuery)
+	if slices.ContainsFunc(results, isTrue) { // only DetectAuroraQuery has a result of one boolean
+		ask(role.AuroraIdentityQuery)
 	}
 	var said *pgconn.PgError
-	if errors.As(err, &said) && role.DeniesAuroraCheck(said.Code, said.Message) {
+	if errors.As(err, &said) && role.IsAuroraDetectionDenied(said.Code, said.Message) {
 		ask(query)
 	}
 	for errors.As(err, &said) {
-		simpler := role.Fallback(query, said.Code, said.Message)
+		simpler := role.FallbackQuery(query, said.Code, said.Message)
 		if simpler == "" {
 			break
 		}
@@ -43,7 +43,7 @@ func identify(ctx context.Context, c *pgconn.PgConn, dedicated bool) (*Proof, st
 	}
 	answered := time.Now()
 	if err != nil {
-		return nil, "", &IdentityError{side.WithGrantHint(err, prologue+query)}
+		return nil, "", &IdentityError{sideconn.WithGrantHint(err, prologue+query)}
 	}
 	if len(results) == 0 || len(results[len(results)-1].Rows) != 1 {
 		return nil, "", &IdentityError{errNotOneRow}

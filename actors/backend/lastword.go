@@ -22,14 +22,14 @@ type lastWord struct {
 	isCertain bool
 }
 
-// passUntilLastWord is the lastWordRule.
+// passUntilLastWord is the shutdownErrorRule.
 func (b *Backend) passUntilLastWord(answers conversation.Answers) int {
 	word, found := b.findLastWord(answers)
 	if !found {
 		return len(answers)
 	}
 	followsReady := slices.ContainsFunc(answers[:word.index], func(a conversation.Answer) bool { return a.Type == wire.MsgReadyForQuery })
-	earlierOnesCount := followsReady || b.holding.client.AnswerHasBegun() || b.IsExchanging()
+	earlierOnesCount := followsReady || b.holding.client.AnswerHasBegun() || b.Receipts.IsUnderWay()
 	if word.index > 0 && earlierOnesCount {
 		return word.index
 	}
@@ -37,7 +37,7 @@ func (b *Backend) passUntilLastWord(answers conversation.Answers) int {
 	if word.isCertain {
 		b.end(false, fmt.Errorf("the server ended the connection: %s", word.code))
 	} else {
-		b.hint(word.code) // Either the end of the connection follows, or more answers, with which these then pass.
+		b.requestRoleCheck(word.code) // Either the end of the connection follows, or more answers, with which these then pass.
 	}
 	return 0
 }
@@ -56,13 +56,13 @@ func (b *Backend) findLastWord(answers conversation.Answers) (lastWord, bool) {
 	sawShutdownCode := false
 	for i := range answers {
 		a := &answers[i]
-		if !a.Is(wire.MsgErrorResponse) && !a.Is(wire.MsgNoticeResponse) {
+		if !a.StartsMessage(wire.MsgErrorResponse) && !a.StartsMessage(wire.MsgNoticeResponse) {
 			continue
 		}
 		fields := a.ErrorFields()
 		code, severity := string(fields.Code), string(fields.Severity)
 		isShutdown := announcesShutdown(code)
-		concernsServer := isShutdown || b.isStandbysOwn(code) || b.isTimeoutInPool(code)
+		concernsServer := isShutdown || b.isStandbyOnlyFatal(code) || b.isTimeoutInPool(code)
 		isCertain := severity == "PANIC" || severity == pgerr.SeverityFatal && concernsServer
 		isFirstWarning := isShutdown && severity == "WARNING" && !sawShutdownCode && !a.IsUnfinished
 		if isCertain || isFirstWarning && i == len(answers)-1 {

@@ -13,15 +13,16 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"fencepost/actors/backend/serversession"
 	"fencepost/internal/auth"
 	"fencepost/internal/catalog"
-	"fencepost/internal/catalog/watch"
+	"fencepost/internal/catalog/catalogcache"
 	"fencepost/internal/dns"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/guard"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/role"
-	"fencepost/internal/side"
+	"fencepost/internal/sideconn"
 	"fencepost/internal/tlsconf"
 	"fencepost/internal/wire"
 )
@@ -36,12 +37,12 @@ type Target struct {
 	// PresentSource, if not nil, returns the Source that the pool has now, which a reload may have changed. It is called on the loop.
 	PresentSource func() auth.Source
 	// Refusals are those of the shard, or nil. Need says whether a password that is among them is sent.
-	Refusals *auth.Refusals
-	Need     auth.Need
+	Refusals *auth.RefusedPasswords
+	Need     auth.LoginPurpose
 	// Identify: after the login the server is asked who it is, before the backend is handed over (Backend.Proof). The host
 	// has a role.
 	Identify bool
-	// Dedicated says that no client will ever get the connection. With Identify, the session is then given ownsql.SessionSettings.
+	// Dedicated says that no client will ever get the connection. With Identify, the session is then given ownsql.SessionSetupQuery.
 	Dedicated bool
 	// Lost, if not nil, raises doubt about the host in the moment an unexpected loss of an opened backend is seen, before
 	// the message that says so; false: the host is not the primary. Doubt does the same for hints; it returns false also if there was
@@ -49,7 +50,7 @@ type Target struct {
 	Lost  func(at time.Time) bool
 	Doubt func(at time.Time) bool
 	// StoodStill, if not nil, reports whether this process did not run for so long that another server may be the primary by now:
-	// what a holder sends waits then until Proceed. writes is Backend.Writes. Called on the loop before each Write.
+	// what a holder sends waits then until ResumeHeldTraffic. writes is Backend.Writes. Called on the loop before each Write.
 	StoodStill func(writes bool) bool
 	// Use, if not nil, is told when the connection begins to carry requests, before StoodStill is asked, and when it has none any more.
 	Use func(on bool)
@@ -57,7 +58,7 @@ type Target struct {
 	Synchronous func() bool
 	// HostState, if not nil, says what the shard knows of the host while it is not elected. It does not block. With nil, as for a host
 	// without a role, no answer waits for an election.
-	HostState func() HostState
+	HostState func() UnelectedHostState
 	// Tune sets socket options on a TCP socket, before it connects and again behind that; may be nil.
 	Tune func(syscall.RawConn)
 	// TLS is how the connection is secured, Name the host's in the settings, without port. nil: it stays plain.
@@ -71,9 +72,9 @@ type Target struct {
 	Params  map[string]string
 	Connect *ConnectQuery
 	// Keepalives, if not nil, adds TCP keepalives to Params.
-	Keepalives *Keepalives
+	Keepalives *ServerSideKeepaliveDialer
 	// Catalog, if not nil, is that of the database: the login finds out its Origin and what is Triggered.
-	Catalog *watch.Watch
+	Catalog *catalogcache.Watch
 	// SamplesFunctions says that the pool's sessions use the catalog, so that the login should give it hints.
 	SamplesFunctions bool
 }
@@ -92,8 +93,8 @@ type Login struct {
 	Host, Name string
 	// Warning is a failure that did not stop the login: of another host, or of connect_query.
 	Warning   error
-	Origin    catalog.Login
-	Triggered Triggered
+	Origin    catalog.LoginState
+	Triggered StateLeftByLoginTriggers
 	left      map[string]string // the settings that connect_query left
 
 	// Serializable says that the session's transactions were SERIALIZABLE by default at login, which a standby refuses.
@@ -166,7 +167,7 @@ func logIn(ctx context.Context, t Target) (*Login, error) {
 		return nil, err
 	}
 	var login *Login
-	if p := guard.Run(func() { login, err = prepare(ctx, c, t) }); p != nil {
+	if p := guard.CatchPanic(func() { login, err = prepare(ctx, c, t) }); p != nil {
 		c.Conn().Close()
 		panic(p)
 	}
@@ -196,11 +197,11 @@ func connect(ctx context.Context, t Target) (*pgconn.PgConn, error) {
 		Open: func(ctx context.Context, address string) (*pgconn.PgConn, error) {
 			return authenticate(ctx, t, address)
 		},
-		Close:     func(c *pgconn.PgConn) { c.Conn().Close() },
-		HeadStart: loginHeadStart,
-		Denies:    isDeniedEverywhere,
+		Close:         func(c *pgconn.PgConn) { c.Conn().Close() },
+		FallbackDelay: loginHeadStart,
+		IsFatalError:  isDeniedEverywhere,
 	}
-	return connector.Connect(ctx, dns.Default, host, port)
+	return connector.Connect(ctx, dns.DefaultCache, host, port)
 }
 
 // isDeniedEverywhere reports whether a login would fail at the other addresses of its host too. The rules of pg_hba.conf can differ
@@ -212,13 +213,13 @@ func isDeniedEverywhere(err error) bool {
 
 // authenticate logs in at an IP address or a unix socket, with each password and each TLS mode that is worth a try.
 func authenticate(ctx context.Context, t Target, address string) (c *pgconn.PgConn, err error) {
-	host, port, err := side.SplitHost(t.Host)
+	host, port, err := sideconn.SplitHostPort(t.Host)
 	if err != nil {
 		return nil, err
 	}
-	login := side.Login{Address: address, Server: auth.Server{Host: cmp.Or(t.Name, host), Port: port},
-		User: t.User, Database: t.Database, Params: t.Params, Source: t.Source, TLS: t.TLS, Refusals: t.Refusals, Need: t.Need}
-	err = login.Try(ctx, func(cfg *pgconn.Config, mode tlsconf.Mode) (err error) {
+	login := sideconn.LoginConfig{Address: address, Server: auth.Server{Host: cmp.Or(t.Name, host), Port: port},
+		User: t.User, Database: t.Database, Params: t.Params, CredentialSource: t.Source, TLS: t.TLS, Refusals: t.Refusals, Purpose: t.Need}
+	err = login.TryPasswordsAndTLSModes(ctx, func(cfg *pgconn.Config, mode tlsconf.Mode) (err error) {
 		cfg.ConnectTimeout = t.Timeout
 		cfg.DialFunc = t.dialFunc(mode)
 		c, err = pgconn.ConnectConfig(ctx, cfg)
@@ -251,10 +252,12 @@ func prepare(ctx context.Context, c *pgconn.PgConn, t Target) (*Login, error) {
 		}
 		// No startup packet can set this, so a reset would give the next client the rights of the login.
 		if c.ParameterStatus("session_authorization") != user {
-			found.triggered.Fragile = true
+			found.triggerState.CannotBeReset = true
 		}
 		// In a startup packet they would be there before the triggers run.
-		maps.DeleteFunc(left, func(name, _ string) bool { return Beginning{Triggered: found.triggered.Settings}.IsSetByTrigger(name) })
+		maps.DeleteFunc(left, func(name, _ string) bool {
+			return serversession.LoginDefaults{SetByTriggers: found.triggerState.Settings}.IsSetByTrigger(name)
+		})
 	}
 	var proof *Proof
 	var query string
@@ -283,7 +286,7 @@ func prepare(ctx context.Context, c *pgconn.PgConn, t Target) (*Login, error) {
 		return nil, err
 	}
 	return &Login{Conn: h.Conn, Params: h.ParameterStatuses, PID: h.PID, Secret: h.SecretKey, Proof: proof, Query: query, Warning: warning, left: left,
-		Origin: found.origin, Triggered: found.triggered, Serializable: found.origin.Serializable,
+		Origin: found.catalogInfo, Triggered: found.triggerState, Serializable: found.catalogInfo.DefaultsToSerializable,
 		keeper: t.TLS, serverName: t.Name, timeout: t.Timeout}, nil
 }
 

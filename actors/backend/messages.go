@@ -6,35 +6,23 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/actors/backend/cancellease"
+	"fencepost/actors/backend/cleanup"
 	"fencepost/internal/catalog"
 	"fencepost/internal/pgerr"
 )
 
 // Messages to a backend, all from its lane.
 type (
-	// Clean brings a backend that its last holder left behind to rest and makes it fit for the next one: pending
-	// answers are read and dropped, an open COPY is failed, an open transaction rolled back, and Reset is run if
-	// not empty. Answered by Cleaned, or by Lost when a cancelled statement takes longer than Limit to end, or a query of the
-	// cleaning takes longer than OwnQueryLimit. A statement that is not cancelled has no limit.
-	Clean struct {
-		Reset string
-		// Shared: Reset runs behind the removal of a transaction's leftovers, and not in its place (server_reset_query_always).
-		Shared bool
-		Limit  time.Duration
-		// Patient: a running statement is not cancelled, unless its client has asked for that.
-		Patient bool
-		// Cancel: a running statement is cancelled, even if vanished clients' statements are not.
-		Cancel bool
-		// Discard: the connection cannot be used again, and is closed as soon as the server has answered. Answered by Lost.
-		Discard bool
-	}
-	// Hurry gives a cleaning an end: what runs is cancelled, and a connection whose request must not be cancelled is closed. No answer of its own.
+	// Clean makes a backend fit for its next holder (package cleanup). It is answered by Cleaned, or by Lost if that fails.
+	Clean cleanup.Options
+	// Hurry stops waiting for the last holder's request. The backend cancels it, or closes the connection if a cancel is unsafe. There
+	// is no reply.
 	Hurry struct{}
 	// Yield ends the read for which a standby stands in, if that is still the one that Began then. Lost answers if it does. The lane
 	// repeats it while its cause lasts.
 	Yield struct {
 		Began time.Time
-		Cause YieldCause
+		Cause ReasonToAbortRead
 	}
 	// Close ends the backend. Answered by Lost{Expected: true}.
 	Close struct {
@@ -46,7 +34,7 @@ type (
 	// (role.IdentityQuery). Answered once by Fenced with the same ID, unless the connection is lost before (Lost).
 	Fence struct {
 		ID uint64
-		// Brief: role.BriefQuery is asked first. If its answer agrees with the proof, that stays as it is, with its times.
+		// Brief: role.AuroraRecheckQuery is asked first. If its answer agrees with the proof, that stays as it is, with its times.
 		Brief bool
 		// Check: the server gets Query instead (server_check_query). Its rows are dropped, and the proof stays.
 		Check bool
@@ -67,9 +55,9 @@ type (
 		ReplyTo *actor.PID
 		Lease   uint64 // comes back in the answer
 		// MayCommit says that the unanswered requests may commit, and Access whether they can write. No cancel is sent if it could
-		// end a wait for a synchronous standby. If one is sent, a success that follows is kept from the holder (Seen.SuccessWithheld).
+		// end a wait for a synchronous standby. If one is sent, a success that follows is kept from the holder (AnswerSummary.CommitWithheld).
 		MayCommit bool
-		Access    catalog.Access
+		Access    catalog.WriteVerdict
 	}
 )
 

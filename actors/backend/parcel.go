@@ -22,17 +22,19 @@ type Parcel struct {
 // Pack takes the connection of an idle backend off its loop. It returns nil and changes nothing if a cancel may still reach the
 // connection, or the server has sent anything. After a success the backend sends no Lost.
 func (b *Backend) Pack() *Parcel {
-	if !b.Resting() || !b.leases.MayBeHandedOn() || !b.conn.Quiet() {
+	if !b.Resting() || !b.Cancels.allowsNextHolder() || !b.conn.Quiet() {
 		return nil
 	}
 	socket, err := b.conn.Detach()
 	if err != nil {
 		return nil
 	}
-	b.endUse()
+	b.markUnused()
 	b.statements.Pack()
 	next := new(*b)
-	next.statements.Conversation, next.leases, next.conn = &next.conversation, b.deps.Leases(), nil
+	next.statements.Conversation = &next.conversation
+	next.Cancels.leases = b.deps.Leases()
+	next.conn = nil
 	b.phase, b.conn, b.statements = gone, nil, prepared.Cache{}
 	return &Parcel{next, socket}
 }
@@ -61,7 +63,7 @@ func (p *Parcel) Open(h Home) (err error) {
 	b.clock = h.Clock
 	h.Target.Host, h.Target.Name = b.target.Host, b.target.Name // Target.Hosts may have chosen them at the login.
 	b.target = h.Target
-	b.bindTimers()
+	b.bindToLoop()
 	if earlier := b.clock.Now().Add(-peekAfter); b.idleSince > earlier {
 		b.idleSince = earlier // no loop has watched the socket, so Usable peeks
 	}

@@ -3,138 +3,155 @@ package backend
 import (
 	"slices"
 
+	"fencepost/actors/backend/serversession"
 	"fencepost/internal/conversation"
 	"fencepost/internal/state"
 	"fencepost/internal/wire"
 )
 
-// Prelude is a transaction of Fencepost's own that gives a connection a client's settings. It travels in front of the client's
-// request, in the same write, and so costs no round trip. It has no Sync, so a server that fails it skips the request too. It has
-// committed before the request begins (docs/dev/decisions/0040-preludes.md). A Prelude is immutable.
+// Prelude is an internal transaction that applies a client's settings to a connection. It is sent in front of the client's request, in the
+// same write, and so costs no round trip. It has no Sync, so if it fails, the server skips the request too. It has committed before the
+// request begins (docs/dev/decisions/0040-preludes.md). A Prelude is immutable.
 type Prelude struct {
-	messages []byte
-	types    []byte // of the messages
-	// settings are the connection's after the prelude, and removes is the residue that is gone by then.
-	settings state.Settings
-	removes  Residue
+	messages     []byte
+	messageTypes []byte // the type byte of each message
+	// settings are the connection's settings after the prelude, and removedLeftovers is the leftover state that the prelude removes.
+	settings         state.Settings
+	removedLeftovers serversession.Leftovers
 }
 
-// NewPrelude makes a prelude of statements that lead to the given settings and remove some residue.
-func NewPrelude(statements []string, settings state.Settings, removes Residue) *Prelude {
-	// The last client's defaults still hold, and under SERIALIZABLE, READ ONLY, DEFERRABLE a SELECT waits for other transactions.
+// NewPrelude makes a Prelude that runs the given statements. The other parameters say what the statements must achieve: settings are the
+// connection's settings afterwards, and removes is the state left by earlier clients that they remove.
+func NewPrelude(statements []string, settings state.Settings, removes serversession.Leftovers) *Prelude {
+	// The isolation level is explicit because the last client's defaults still apply. Under SERIALIZABLE, READ ONLY, DEFERRABLE a SELECT
+	// would wait for other transactions.
 	statements = slices.Concat([]string{"BEGIN ISOLATION LEVEL READ COMMITTED"}, statements, []string{"COMMIT"})
-	p := &Prelude{settings: settings, removes: removes}
+	p := &Prelude{settings: settings, removedLeftovers: removes}
 	for _, sql := range statements {
-		p.messages = slices.Concat(p.messages, wire.AppendRun(nil, "", sql))
+		p.messages = slices.Concat(p.messages, wire.AppendParseBindExecute(nil, "", sql))
 	}
-	p.types = typesOf(p.messages)
+	p.messageTypes = messageTypesOf(p.messages)
 	return p
 }
 
-func typesOf(messages []byte) (types []byte) {
+func messageTypesOf(messages []byte) (types []byte) {
 	for m := range wire.Messages(messages) {
 		types = append(types, m.Type)
 	}
 	return types
 }
 
-// Bytes is the memory that the prelude's messages take.
-func (p *Prelude) Bytes() int { return cap(p.messages) }
+// MemoryBytes is the memory that the prelude's messages take.
+func (p *Prelude) MemoryBytes() int { return cap(p.messages) }
 
-// MaxPreceded bounds a request that travels after a Prelude.
-const MaxPreceded = 32 << 10
+// MaxRequestAfterPrelude is the maximum size in bytes of a request that is sent after a Prelude.
+const MaxRequestAfterPrelude = 32 << 10
 
-// runningPrelude is a Prelude from Precede until the server has answered the request after it.
+// runningPrelude is the state of a Prelude, from QueuePrelude until the server has answered the request that follows the prelude.
 type runningPrelude struct {
 	Prelude
-	// begin is the client's deferred BEGIN, if that travels between the prelude and the request.
-	begin Begin
+	// begin is the client's deferred BEGIN, if one is sent between the prelude and the request.
+	begin DeferredBegin
 	// request is a copy of the client's request, in case the server skips it.
-	request []byte
-	out     []byte // memory for the write
+	request     []byte
+	writeBuffer []byte // reused to join the prelude and the request in one write
 
 	isUnsent bool
 
-	// A server reports parameters just before ReadyForQuery, whoever has changed them, and only if they differ from its last report.
-	// So while mutesReports is set no report passes. The client is then told what differs from clientKnows.
-	mutesReports bool
-	clientKnows  Told
+	// A server sends ParameterStatus just before ReadyForQuery, and only for values that differ from its last report. These messages do not
+	// show whether the prelude or the request changed a value. While mutesParamStatus is set, none of them is therefore forwarded. At the
+	// end of the request, the client instead gets the values that differ from clientParams, which are the values that it knows.
+	mutesParamStatus bool
+	clientParams     serversession.ReportedParams
 }
 
-// Precede has p sent in front of the next Write, which must be all of the request or its beginning. The server must have answered
-// everything. Nothing more may be written while the backend is InPrelude. clientKnows are the parameters as the client has heard them.
-func (b *Backend) Precede(p *Prelude, request []byte, clientKnows Told) {
+// QueuePrelude arranges for p to be sent in front of the next Write, which must contain all of request or its beginning. The server must
+// have answered everything. Nothing more may be written while PreludeMayStillFail is true. clientKnows are the parameter values that were last
+// reported to the client.
+func (b *Backend) QueuePrelude(p *Prelude, request []byte, clientKnows serversession.ReportedParams) {
 	b.prelude = runningPrelude{
-		Prelude:     *p,
-		request:     append(b.prelude.request[:0], request...),
-		out:         b.prelude.out,
-		isUnsent:    true,
-		clientKnows: clientKnows,
+		Prelude:      *p,
+		request:      append(b.prelude.request[:0], request...),
+		writeBuffer:  b.prelude.writeBuffer,
+		isUnsent:     true,
+		clientParams: clientKnows,
 	}
 }
 
-// HasPrelude reports whether Precede was called and the server has not yet answered the request that was given to it.
-func (b *Backend) HasPrelude() bool { return b.prelude.isUnsent || b.prelude.mutesReports }
+// HasPrelude reports whether a prelude was queued, and the server has not yet answered the request that follows the prelude.
+func (b *Backend) HasPrelude() bool { return b.prelude.isUnsent || b.prelude.mutesParamStatus }
 
-// InPrelude reports whether the prelude was sent and the server may still fail it.
-func (b *Backend) InPrelude() bool { return b.conversation.InPrelude() }
+// PreludeMayStillFail reports whether the prelude was sent and may still fail on the server.
+func (b *Backend) PreludeMayStillFail() bool { return b.conversation.InPrelude() }
 
-// PrecededRequest is the request that was last given to Precede.
-func (b *Backend) PrecededRequest() []byte { return b.prelude.request }
+// RequestAfterPrelude returns the request that was last passed to QueuePrelude.
+func (b *Backend) RequestAfterPrelude() []byte { return b.prelude.request }
 
-// ResidueForRequest is the ForeignResidue that the client's next message will find, after a prelude that is on its way.
-func (b *Backend) ResidueForRequest() Residue {
+// LeftoversAfterPrelude returns the state left by earlier clients that the client's next message will find. This is
+// Session.EarlierClientLeftovers without the state that a pending prelude removes.
+func (b *Backend) LeftoversAfterPrelude() serversession.Leftovers {
 	if b.HasPrelude() {
-		return b.foreignResidue &^ b.prelude.removes
+		return b.Session.EarlierClientLeftovers() &^ b.prelude.removedLeftovers
 	}
-	return b.foreignResidue
+	return b.Session.EarlierClientLeftovers()
 }
 
-// putPreludeInFrontOf returns the prelude's messages followed by p, and notes them as sent.
-func (b *Backend) putPreludeInFrontOf(p []byte) []byte {
+// ParseSettingsKey returns one string with the values of the settings that affect parsing and planning, such as DateStyle (see
+// Session.ParseSettingsKey). It uses the values under which the client's next message will run, so it takes a pending prelude into account.
+func (b *Backend) ParseSettingsKey() string {
+	if b.HasPrelude() {
+		return b.Session.ParseSettingsKey(b.prelude.clientParams.Tracked, b.prelude.settings)
+	}
+	return b.Session.ParseSettingsKey(b.Session.TrackedParams(), b.Session.UnreportedSettings())
+}
+
+// prependPrelude returns the messages of the prelude and of a deferred BEGIN, followed by p. It records the prelude and the BEGIN as sent.
+func (b *Backend) prependPrelude(p []byte) []byte {
 	r, begin := &b.prelude, b.prelude.begin.prelude()
 	r.isUnsent = false
-	r.mutesReports = true
-	b.conversation.SentPrelude(begin.types)
-	b.conversation.SentPrelude(r.types)
-	out := append(r.out[:0], r.messages...)
+	r.mutesParamStatus = true
+	b.conversation.NoteSentPrelude(begin.messageTypes)
+	b.conversation.NoteSentPrelude(r.messageTypes)
+	out := append(r.writeBuffer[:0], r.messages...)
 	out = append(out, begin.messages...)
 	out = append(out, p...)
 	// An idle connection must not keep the memory of a client that had large settings.
 	r.messages = nil
-	if len(out) <= MaxPreceded {
-		r.out = out
+	if len(out) <= MaxRequestAfterPrelude {
+		r.writeBuffer = out
 	}
 	return out
 }
 
-// abandon is for a holder that leaves. The conversation still knows which answers are the prelude's.
+// abandon drops the prelude's state when the holder leaves. The conversation still knows which answers belong to the prelude.
 func (r *runningPrelude) abandon() {
 	r.isUnsent = false
-	r.mutesReports = false
+	r.mutesParamStatus = false
 }
 
-// preludeFailed takes an error in the prelude, after which the server skips the request.
-func (b *Backend) preludeFailed(seen *Seen) {
-	b.prelude.mutesReports = false
-	b.needsReset = true
-	b.skipExchange()
+// preludeFailed handles an error in the prelude, after which the server skips the request.
+func (b *Backend) preludeFailed(seen *AnswerSummary) {
+	b.prelude.mutesParamStatus = false
+	b.Session.RequireReset()
+	b.writeReceiptMessages(b.Receipts.NoteError())
 	b.statements.Answered(wire.MsgErrorResponse)
-	seen.Skipped = true
-	seen.endsPart = true
+	seen.PreludeFailed = true
+	seen.mustDeliverNow = true
 }
 
-// endMutedReports takes answers that end with the request's ReadyForQuery, and puts the reports that the client needs in front of that.
-func (b *Backend) endMutedReports(answers conversation.Answers, seen *Seen) conversation.Answers {
-	b.prelude.mutesReports = false
-	known := b.prelude.clientKnows
-	if b.hidesReadOnly() {
-		known.Reports = known.Reports.As(b.told.Reports, ReadOnly)
+// insertMutedParamStatus ends the muting of the server's ParameterStatus messages, which are not forwarded during a prelude and its
+// request. In their place it inserts one for each value that differs from what the client knows. answers must end with the request's
+// ReadyForQuery, and the new messages go just before it.
+func (b *Backend) insertMutedParamStatus(answers conversation.Answers, seen *AnswerSummary) conversation.Answers {
+	b.prelude.mutesParamStatus = false
+	known := b.prelude.clientParams
+	if b.hidesReadOnlyParam() {
+		known.Untracked = known.Untracked.WithValueFrom(b.Session.UntrackedParams(), serversession.ReadOnlyIndex)
 	}
-	if known == b.told {
+	if known == b.Session.ReportedParams() {
 		return answers
 	}
 	seen.ParamsChanged = true
-	reports := conversation.Split(nil, b.deps.Names.Tell(known, b.told))
+	reports := conversation.SplitMessages(nil, b.deps.Names.ParameterStatusDiff(known, b.Session.ReportedParams()))
 	return slices.Insert(answers, len(answers)-1, reports...)
 }

@@ -14,6 +14,7 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/backend/cancellease"
+	"fencepost/actors/backend/serversession"
 	"fencepost/internal/conversation"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/pgerr"
@@ -70,7 +71,7 @@ func newRig(t *testing.T, kind eventloop.Kind) *rig {
 	r.loop = r.group.Loop(0)
 	r.backendLoop = r.loop
 	r.system = actortest.NewSystem()
-	r.deps = &backend.Deps{Group: r.group, Names: backend.BaseNames, Log: zerolog.Nop(), Cancels: &atomic.Int64{},
+	r.deps = &backend.Deps{Group: r.group, Names: serversession.DefaultTrackedParams, Log: zerolog.Nop(), Cancels: &atomic.Int64{},
 		CancelLimit: func() time.Duration { return time.Second }, CancelVanished: func() bool { return false },
 		Leases: func() backend.CancelLeases { return &cancellease.Machine{} }}
 	r.lane = r.system.Root.Spawn(actor.PropsFromFunc(func(ctx actor.Context) {
@@ -185,7 +186,7 @@ type holder struct {
 	onLost func() // may be nil
 }
 
-func (h *holder) ServerData(answers conversation.Answers, _ backend.Seen) {
+func (h *holder) ServerData(answers conversation.Answers, _ backend.AnswerSummary) {
 	h.pipe.Write(answers.AppendTo(nil))
 }
 func (h *holder) ServerDrained() {}
@@ -205,7 +206,7 @@ func (r *rig) hold() *holder {
 		if !isUsable(r.b) || !r.b.Resting() {
 			r.t.Error("the backend is not fit to be held")
 		}
-		r.b.Serve(h, nil)
+		r.b.BeginLease(h, nil)
 	})
 	return h
 }
@@ -218,7 +219,7 @@ func (h *holder) send(all ...pgproto3.FrontendMessage) {
 			if err != nil {
 				h.r.t.Error(err)
 			}
-			if !h.r.b.Conversation().Sent(b[0]) {
+			if !h.r.b.Conversation().NoteSent(b[0]) {
 				h.r.t.Errorf("%T is refused", m)
 			}
 			h.r.b.Write(b)
@@ -263,7 +264,7 @@ func (h *holder) ask(sql string) (answer string) {
 	}
 }
 
-func (h *holder) release() { h.r.on(func() { h.r.b.Release(backend.Leftovers{}) }) }
+func (h *holder) release() { h.r.on(func() { h.r.b.EndLease(backend.StateLeftByHolder{}) }) }
 
 // lines is a server whose bytes the test writes itself.
 type lines struct {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"fencepost/internal/pgerr"
-	"fencepost/internal/side"
+	"fencepost/internal/sideconn"
 )
 
 // banTime is how long the other hosts of a Rotation go before one that failed.
@@ -52,7 +52,7 @@ func (r *Rotation) dial(ctx context.Context, t Target, d Dialer) (l *Login, err 
 	for range r.hosts {
 		i := r.pick(time.Now())
 		t.Host = r.hosts[i]
-		t.Name, _, _ = side.SplitHost(t.Host) // Dial reports the error
+		t.Name, _, _ = sideconn.SplitHostPort(t.Host) // Dial reports the error
 		if l, err = d.Dial(ctx, t); err == nil {
 			l.Host, l.Name, l.Warning = t.Host, t.Name, errors.Join(failures, l.Warning)
 			return l, nil

@@ -4,13 +4,14 @@ import (
 	"errors"
 	"io"
 
+	"fencepost/actors/backend/cleanup"
 	"fencepost/internal/conversation"
 	"fencepost/internal/eventloop"
 )
 
 // This file takes the server's bytes to their owners:
 //
-//	chunk --Cut--> answers --gate.go--> those that may pass now --answers.go--> the holder, a cleaning, a fence, or nobody
+//	chunk --SplitAnswers--> answers --answergate.go--> those that may pass now --trackanswers.go--> the holder, a cleaning, a fence, or nobody
 //
 // What does not pass is left unread, in the socket's stash. Nothing of it is noted, so for everybody else the server has not answered
 // yet, and the request can still go to another server.
@@ -20,42 +21,27 @@ var (
 	errGoodbye = errors.New("the server ended an idle connection")
 )
 
-const (
-	// maxSpareAnswers bounds the memory that a connection keeps for the answers of one chunk, at 32 bytes for each.
-	maxSpareAnswers = 512
-	// maxSpareBytes is above the size of the event loop's own buffers, which stay in memory anyway.
-	maxSpareBytes = 128 << 10
-)
-
 // OnData implements eventloop.Handler.
 func (b *Backend) OnData(_ *eventloop.Conn, chunk []byte) {
-	if b.hasAbandonedExchange() {
+	if b.Receipts.IsAbandoned() {
 		return
 	}
-	rows := conversation.WholeRows
-	if b.holding.client != nil && !b.IsExchanging() {
-		rows = conversation.RowsInPieces
+	rows := conversation.BufferPartialRows
+	if b.holding.client != nil && !b.Receipts.IsUnderWay() {
+		rows = conversation.StreamPartialRows
 	}
-	answers, incomplete, err := b.conversation.Cut(b.spareAnswers, chunk, rows)
-	unread := b.receive(answers).Size() + len(incomplete)
-	b.spareAnswers = spare(answers, chunk)
+	answers, incomplete, err := b.conversation.SplitAnswers(b.spareAnswers, chunk, rows)
+	unread := b.receive(answers).TotalBytes() + len(incomplete)
+	b.spareAnswers = answers.EmptiedForReuse(chunk)
 	switch {
 	case b.phase == gone:
 	case err != nil:
 		b.endGarbled(err)
-	case b.hasFinishedYielding():
-		b.end(true, yieldErrors[b.Yielded()])
+	case b.isAbortDrainDone():
+		b.end(true, readAbortErrors[b.ReadAbortCause()])
 	case unread > 0:
 		b.conn.Stash(chunk[len(chunk)-unread:])
 	}
-}
-
-// spare returns the memory of answers for the next chunk. They must not keep a large chunk in memory.
-func spare(answers conversation.Answers, chunk []byte) conversation.Answers {
-	if cap(answers) > maxSpareAnswers || cap(chunk) > maxSpareBytes {
-		return nil
-	}
-	return answers[:0]
 }
 
 // OnDrained implements eventloop.Handler.
@@ -70,12 +56,12 @@ func (b *Backend) OnClosed(_ *eventloop.Conn, err error) {
 	if errors.Is(err, io.EOF) {
 		err = errors.New("server closed the connection")
 	}
-	if b.isUnwarnedAtWork() {
+	if b.isMidRequestWithoutWarning() {
 		b.endAfterCrashWarnings(err)
 		return
 	}
 	if b.terminated { // A process closes its socket last, when it has released its locks.
-		b.reportCleaned(true)
+		b.reportRequestStopped(true)
 	}
 	b.end(b.terminated, err)
 }
@@ -85,12 +71,12 @@ func (b *Backend) receive(answers conversation.Answers) (waiting conversation.An
 	for len(answers) > 0 && b.phase != gone {
 		var taken int
 		switch {
-		case !b.IsExchanging() || b.InPrelude():
-			taken = b.deliver(answers, b.gate(answers, allRules))
-		case answers[0].Continues: // The exchange has passed on the beginning of this message, and must see what follows it.
+		case !b.Receipts.IsUnderWay() || b.PreludeMayStillFail():
+			taken = b.deliver(answers, b.countPassingAnswers(answers, allGateRules))
+		case answers[0].IsContinuation: // The exchange has passed on the beginning of this message, and must see what follows it.
 			taken = b.deliver(answers, 1)
 		default:
-			taken = b.feedExchange(answers[:b.gate(answers, lastWordRule)])
+			taken = b.feedReceiptExchange(answers[:b.countPassingAnswers(answers, shutdownErrorRule)])
 		}
 		if taken == 0 {
 			break
@@ -102,13 +88,13 @@ func (b *Backend) receive(answers conversation.Answers) (waiting conversation.An
 
 // deliver notes some of the first n answers, and hands those that are for the holder over in one call. It returns how many it has noted.
 func (b *Backend) deliver(answers conversation.Answers, n int) (noted int) {
-	var seen Seen
-	wasInPrelude := b.InPrelude()
+	var seen AnswerSummary
+	wasInPrelude := b.PreludeMayStillFail()
 	kept := 0
-	for ; noted < n && !seen.endsPart; noted++ {
+	for ; noted < n && !seen.mustDeliverNow; noted++ {
 		if b.phase == held && kept == noted {
-			plain, hasRows := b.conversation.ReceivedPlain(answers[noted:n])
-			seen.Rows = seen.Rows || hasRows
+			plain, hasRows := b.conversation.ConsumeOrdinaryAnswers(answers[noted:n])
+			seen.HasRows = seen.HasRows || hasRows
 			noted += plain
 			kept += plain
 			if noted == n {
@@ -116,10 +102,10 @@ func (b *Backend) deliver(answers conversation.Answers, n int) (noted int) {
 			}
 		}
 		a := &answers[noted]
-		if b.isOwnNotification(a) && noted > 0 {
+		if b.isSeparateNotification(a) && noted > 0 {
 			break
 		}
-		isForHolder, err := b.note(a, &seen)
+		isForHolder, err := b.trackAnswer(a, &seen)
 		if err != nil {
 			b.endGarbled(err)
 			return 0
@@ -136,19 +122,19 @@ func (b *Backend) deliver(answers conversation.Answers, n int) (noted int) {
 	case noted == 0:
 	case b.phase == held:
 		forHolder := answers[:kept:kept]
-		if seen.Ready > 0 && b.prelude.mutesReports {
-			forHolder = b.endMutedReports(forHolder, &seen)
+		if seen.ReadyCount > 0 && b.prelude.mutesParamStatus {
+			forHolder = b.insertMutedParamStatus(forHolder, &seen)
 		}
-		b.liftScreenIfAnswered()
+		b.endCommitFilterIfAnswered()
 		// The holder sends no second request during a prelude, so it must hear of its end even if no answer follows yet.
-		endsPrelude := wasInPrelude && !b.InPrelude() && noted == len(answers)
-		hasOtherNews := seen.Described || seen.Skipped || endsPrelude
+		endsPrelude := wasInPrelude && !b.PreludeMayStillFail() && noted == len(answers)
+		hasOtherNews := seen.InternalDescribesDone || seen.PreludeFailed || endsPrelude
 		if len(forHolder) > 0 || hasOtherNews {
 			b.holding.holder.ServerData(forHolder, seen)
 		}
 	case b.phase == cleaning:
-		b.cleanProgress(seen)
-	case b.phase == fencing && seen.Ready > 0:
+		b.Cleaner.OnAnswers(cleanup.AnswerSummary{HasError: seen.HasError, HasRows: seen.HasRows, HasReadyForQuery: seen.ReadyCount > 0})
+	case b.phase == fencing && seen.ReadyCount > 0:
 		b.fenceDone()
 	}
 	return noted

@@ -1,9 +1,10 @@
-// Package barrier is the actor at which fresh reads wait until a standby has caught up with the primary. There is one for all event loops and
-// shards, so that all reads share its questions. It executes what the machines of package catchup decide, one for each shard.
-// Under synchronous replication the standbys' answers wait here too (confirm.go).
+// Package barrier is the actor at which fresh reads wait until a standby has caught up with the primary. A fresh read must see every commit
+// that was acknowledged before it arrived. One barrier serves all event loops and shards, so that all reads share its queries for WAL
+// positions. It carries out the decisions of a catchup.Machine for each shard. Under synchronous replication the standbys' answers wait
+// here too (confirmstandbyanswers.go).
 //
-// Its connections live on its loop: on goroutines a question would cost more than the reads that it serves. They are opened for the first
-// read, and closed a minute after the last.
+// The barrier's connections run on its event loop, because on goroutines a position query would cost more than the reads that it serves.
+// They are opened for the first read, and closed a minute after the last read, or sooner if one of them is to a database that clients use.
 package barrier
 
 import (
@@ -16,21 +17,22 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/actors/barrier/catchup"
 	"fencepost/actors/shard"
-	"fencepost/actors/strategy"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/guard"
+	"fencepost/internal/loglimit"
 	"fencepost/internal/reads"
-	"fencepost/internal/seldom"
+	"fencepost/internal/supervision"
 )
 
 const (
-	// keep is how long connections outlast the last read. DROP DATABASE waits five seconds for one that is Borrowed.
-	keep, keepBorrowed = time.Minute, 2 * time.Second
-	// lookEvery is how often a shard's view and the connections are looked at without another cause.
-	lookEvery = 250 * time.Millisecond
+	// idleConnTimeout is how long the connections stay open after the last read. clientDBIdleConnTimeout applies instead if a connection is
+	// to a database that clients use, because DROP DATABASE waits only five seconds for it to close.
+	idleConnTimeout, clientDBIdleConnTimeout = time.Minute, 2 * time.Second
+	// viewCheckInterval is how often a shard's view and connections are checked when no other event causes a check.
+	viewCheckInterval = 250 * time.Millisecond
 )
 
-// Config is what the actor is made of.
+// Config holds the dependencies of the barrier actor.
 type Config struct {
 	Loop   eventloop.Loop
 	Group  backend.Sockets
@@ -38,10 +40,10 @@ type Config struct {
 	Log    zerolog.Logger
 }
 
-// Props spawn the actor. It is to be restarted when it fails; the reads that wait then go to the primary.
+// Props returns the props of the barrier actor. Its parent must restart it when it fails. The waiting reads then go to the primary.
 func Props(c Config) *actor.Props {
 	var mb *eventloop.Mailbox
-	return strategy.Props(func() actor.Actor { return &barrier{Config: c, mailbox: func() *eventloop.Mailbox { return mb }} },
+	return supervision.PropsWithBackoff(func() actor.Actor { return &barrier{Config: c, mailbox: func() *eventloop.Mailbox { return mb }} },
 		actor.WithDispatcher(c.Loop), actor.WithMailbox(func() actor.Mailbox {
 			mb = c.Loop.NewMailbox()
 			return mb
@@ -50,242 +52,250 @@ func Props(c Config) *actor.Props {
 
 type barrier struct {
 	Config
-	mailbox func() *eventloop.Mailbox // the runtime makes it after the actor
+	mailbox func() *eventloop.Mailbox // a function, because the runtime creates the mailbox after the actor
 	root    *actor.RootContext
-	gates   []*gate
-	// arriving is the Await or Confirm that is being handled, until it is answered. After a panic, no gate may know of it.
-	arriving any
+	shards  []*shardBarrier
+	// currentRequest is the AwaitEligibleStandbys or ConfirmStandbyAnswer that is being handled, until it is answered. It is kept here because, after a
+	// panic, it may not have reached any shardBarrier that would answer it.
+	currentRequest any
 }
 
 // Receive implements actor.Actor.
 func (b *barrier) Receive(ctx actor.Context) {
 	switch m := ctx.Message().(type) {
-	case *Await:
-		b.arriving = m
-		b.gate(m.Spec.Shard).await(m)
-		b.arriving = nil
-	case *Confirm:
-		b.arriving = m
-		b.gate(m.Spec.Shard).confirm(m)
-		b.arriving = nil
-	case *Moved:
-		b.gate(m.Shard).moved(m.Host)
+	case *AwaitEligibleStandbys:
+		b.currentRequest = m
+		b.forShard(m.Spec.Shard).onAwaitStandby(m)
+		b.currentRequest = nil
+	case *ConfirmStandbyAnswer:
+		b.currentRequest = m
+		b.forShard(m.Spec.Shard).onConfirmAnswer(m)
+		b.currentRequest = nil
+	case *StandbyIdentityChanged:
+		b.forShard(m.Shard).onStandbyReplaced(m.Host)
 	case *actor.Started:
 		b.root = ctx.ActorSystem().Root
 	case *actor.Stopping, *actor.Restarting:
-		for len(b.gates) > 0 {
-			guard.Contain(b.gates[0].end)
+		for len(b.shards) > 0 {
+			guard.LogPanicAndContinue(b.shards[0].shutDown)
 		}
-		refuse(ctx, b.arriving)
-		b.arriving = nil
+		fallBackToPrimary(ctx, b.currentRequest)
+		b.currentRequest = nil
 	case *actor.Stopped:
 	default:
 		b.Log.Error().Type("message_type", m).Msg("barrier: unhandled message")
 	}
 }
 
-// WhileDown implements strategy.Responder.
-func (b *barrier) WhileDown(ctx actor.Context) (keep bool) {
-	refuse(ctx, ctx.Message())
+// ReceiveWhileDown implements supervision.DowntimeResponder.
+func (b *barrier) ReceiveWhileDown(ctx actor.Context) (keep bool) {
+	fallBackToPrimary(ctx, ctx.Message())
 	return false
 }
 
-// refuse sends a read to the primary.
-func refuse(ctx actor.Context, request any) {
+// fallBackToPrimary answers an AwaitEligibleStandbys or ConfirmStandbyAnswer with a reason that sends the read to the primary. It ignores other messages.
+func fallBackToPrimary(ctx actor.Context, request any) {
 	switch m := request.(type) {
-	case *Await:
-		m.Answer(ctx, catchup.Clearance{}, reads.NoPosition)
-	case *Confirm:
-		ctx.Send(m.From, &Confirmed{Of: m, Why: reads.NoPosition})
+	case *AwaitEligibleStandbys:
+		m.Reply(ctx, catchup.EligibleStandbys{}, reads.NoWALPosition)
+	case *ConfirmStandbyAnswer:
+		ctx.Send(m.From, &ConfirmResult{Request: m, FailureReason: reads.NoWALPosition})
 	}
 }
 
 func (b *barrier) noteAnswered(request any) {
-	if b.arriving == request {
-		b.arriving = nil
+	if b.currentRequest == request {
+		b.currentRequest = nil
 	}
 }
 
-// gate finds or makes that of a shard.
-func (b *barrier) gate(sh *shard.Shard) *gate {
-	for _, g := range b.gates {
+// forShard returns the shardBarrier of a shard, and creates it if necessary.
+func (b *barrier) forShard(sh *shard.Shard) *shardBarrier {
+	for _, g := range b.shards {
 		if g.shard == sh {
 			return g
 		}
 	}
-	g := &gate{barrier: b, shard: sh, used: b.Loop.Now()}
+	g := &shardBarrier{barrier: b, shard: sh, lastUsed: b.Loop.Now()}
 	g.timer = eventloop.Timer{Fire: g.tick, Mailbox: b.mailbox()}
-	b.gates = append(b.gates, g)
-	g.arm(g.used)
+	b.shards = append(b.shards, g)
+	g.armTimer(g.lastUsed)
 	return g
 }
 
-// gate is the barrier of one shard.
-type gate struct {
+// shardBarrier is the barrier of one shard.
+type shardBarrier struct {
 	*barrier
-	shard   *shard.Shard
-	spec    *Spec       // of the last read
-	view    *shard.View // as the machine knows it
-	machine catchup.Machine
-	links   []*link
-	used    time.Time
+	shard    *shard.Shard
+	spec     *RouteWaitAndLoginConfig // from the latest read
+	view     *shard.View              // the last view that the machine was given
+	machine  catchup.Machine
+	conns    []*hostConn
+	lastUsed time.Time
 
-	confirmations confirmations
+	confirmations confirmationState
 
-	timer  eventloop.Timer
-	alarm  time.Time // of the timer
-	failed []string  // hosts of which the machine is yet to hear that
-	line   seldom.Line
+	timer       eventloop.Timer
+	timerDue    time.Time // when the timer fires
+	failedHosts []string  // hosts whose failure has not been reported to the machine yet
+	logLimiter  loglimit.Limiter
 }
 
-func (g *gate) await(m *Await) {
-	if g.spec != nil && g.spec.Stamp != m.Spec.Stamp {
-		for _, l := range g.links {
+func (g *shardBarrier) onAwaitStandby(m *AwaitEligibleStandbys) {
+	if g.spec != nil && g.spec.TLSStamp != m.Spec.TLSStamp {
+		for _, l := range g.conns {
 			l.fail(nil)
 		}
 	}
-	g.spec, g.used = m.Spec, g.Loop.Now()
-	m.Owner, m.Wait = m, m.Spec.Wait
-	g.step(&catchup.Event{Kind: catchup.Arrived, Waiter: &m.Waiter})
+	g.spec = m.Spec
+	g.lastUsed = g.Loop.Now()
+	m.Owner = m
+	m.MaxWait = m.Spec.MaxWait
+	g.step(&catchup.Event{Kind: catchup.ReadArrived, Waiter: &m.ReadWaiter})
 }
 
-// Against is why no standby can be proved fresh under a view; 0 if one may.
-func Against(v *shard.View) reads.Reason {
+// WhyNoFreshStandby returns the reason why no standby can be proved to have caught up under a view, or 0 if such a proof is possible.
+func WhyNoFreshStandby(v *shard.View) reads.ServedByPrimaryReason {
 	switch {
 	case v.Static || len(v.Standbys) == 0 || v.Late:
 		return reads.NoStandby
 	case v.Elected == "" || slices.Contains(v.Closing, v.Elected):
 		return reads.NoPrimary
 	case v.NoTimelines:
-		return reads.NoPosition
+		return reads.NoWALPosition
 	case v.Contested:
-		return reads.Timeline
+		return reads.NoStandbyOnTimeline
 	}
 	return 0
 }
 
-// look tells the machine of the shard's present view.
-func (g *gate) look(now time.Time) {
+// syncView passes the shard's current view, if it has changed, to the catchup machine and to the machine that serves ConfirmStandbyAnswer.
+func (g *shardBarrier) syncView(now time.Time) {
 	v := g.shard.View()
 	if v == g.view {
 		return
 	}
 	g.view = v
-	seen := catchup.View{Epoch: v.Epoch, Primary: v.Elected, Timeline: v.Floor, SystemID: v.SystemID, Standbys: v.Standbys, Against: Against(v)}
-	if slices.Contains(v.Closing, v.Elected) { // its shutdown waits for our connection
+	seen := catchup.View{Epoch: v.Epoch, Primary: v.Elected, Timeline: v.Floor, SystemID: v.SystemID, Standbys: v.Standbys, WhyNoStandby: WhyNoFreshStandby(v)}
+	if slices.Contains(v.Closing, v.Elected) { // the primary's shutdown waits for our connection
 		seen.Primary = ""
 	}
-	g.confirmBy(now, seen.Primary, v.Epoch)
-	g.run(now, &catchup.Event{Kind: catchup.Viewed, View: seen})
+	g.setConfirmingPrimary(now, seen.Primary, v.Epoch)
+	g.stepMachine(now, &catchup.Event{Kind: catchup.ViewChanged, View: seen})
 }
 
-// step is the one way into the machine. An answer is weighed under the view that its question was asked in: a later one voids it before a
-// lane would.
-func (g *gate) step(ev *catchup.Event) {
-	now := time.Now() // the loop's time may be from before a connection was opened, or a doubt rose
-	answers := ev.Kind == catchup.Positioned || ev.Kind == catchup.Replayed
+// step passes an event to the catchup machine. It first calls syncView to bring the shard's view up to date, unless the event is a server's
+// answer to a query for its WAL position. Such an answer is judged under the view in which its query was sent, because a later view would
+// void the answer before a lane would.
+func (g *shardBarrier) step(ev *catchup.Event) {
+	now := time.Now() // The loop's cached time may be from before a connection was opened or a doubt was raised.
+	answers := ev.Kind == catchup.PrimaryAnswered || ev.Kind == catchup.StandbyAnswered
 	if !answers {
-		g.look(now)
+		g.syncView(now)
 	}
-	g.run(now, ev)
-	g.arm(now)
+	g.stepMachine(now, ev)
+	g.armTimer(now)
 }
 
-func (g *gate) run(now time.Time, ev *catchup.Event) {
-	g.report(now)
+func (g *shardBarrier) stepMachine(now time.Time, ev *catchup.Event) {
+	g.reportFailedHosts(now)
 	g.execute(now, g.machine.Step(now, ev))
-	g.report(now)
+	g.reportFailedHosts(now)
 }
 
-func (g *gate) report(now time.Time) {
-	for len(g.failed) > 0 {
-		host := g.failed[0]
-		g.failed = slices.Delete(g.failed, 0, 1)
-		g.execute(now, g.machine.Step(now, &catchup.Event{Kind: catchup.Failed, Host: host}))
+func (g *shardBarrier) reportFailedHosts(now time.Time) {
+	for len(g.failedHosts) > 0 {
+		host := g.failedHosts[0]
+		g.failedHosts = slices.Delete(g.failedHosts, 0, 1)
+		g.execute(now, g.machine.Step(now, &catchup.Event{Kind: catchup.ConnFailed, Host: host}))
 	}
 }
 
-func (g *gate) execute(now time.Time, effects []catchup.Effect) {
+func (g *shardBarrier) execute(now time.Time, effects []catchup.Effect) {
 	for _, e := range effects {
 		switch e.Kind {
-		case catchup.Release:
-			m := e.Waiter.Owner.(*Await)
-			if e.Why == 0 {
-				e.Why = g.avoidFutileReads(now, &m.Clearance)
+		case catchup.ReleaseRead:
+			m := e.Waiter.Owner.(*AwaitEligibleStandbys)
+			if e.FallbackReason == 0 {
+				e.FallbackReason = g.dropUnconfirmableStandbys(now, &m.Eligible)
 			}
 			g.noteAnswered(m)
-			m.Answer(g.root, m.Clearance, e.Why)
+			m.Reply(g.root, m.Eligible, e.FallbackReason)
 		case catchup.AskPrimary, catchup.AskStandby:
-			g.link(e.Host).ask(now, e.Kind == catchup.AskPrimary)
-		case catchup.Drop:
-			g.link(e.Host).close()
-		case catchup.Forked:
-			g.shard.ReportFork(g.view, e.Host, g.machine.Fork(e.Host), now)
-		case catchup.Bug:
+			g.positionConn(e.Host).query(now, e.Kind == catchup.AskPrimary)
+		case catchup.CloseConn:
+			g.positionConn(e.Host).close()
+		case catchup.StandbyDiverged:
+			g.shard.ReportWALFork(g.view, e.Host, g.machine.Divergence(e.Host), now)
+		case catchup.UnexpectedAnswer:
 			g.Log.Error().Str("shard", g.shard.Name).Str("host", e.Host).Msg("internal error: the barrier was told of an answer to no question")
 		}
 	}
 }
 
-func (g *gate) link(host string) *link { return g.findLink(host, false) }
+func (g *shardBarrier) positionConn(host string) *hostConn { return g.findConn(host, false) }
 
-// findLink finds or makes one of the two links to a host.
-func (g *gate) findLink(host string, confirms bool) *link {
-	for _, l := range g.links {
-		if l.host == host && l.confirms == confirms {
+// findConn returns one of the two hostConns of a host, and creates it if necessary. If the parameter confirms is set, that is the
+// connection that checks whether the commits which a standby's answer can reflect are visible on the primary. Otherwise it is the
+// connection that queries WAL positions.
+func (g *shardBarrier) findConn(host string, confirms bool) *hostConn {
+	for _, l := range g.conns {
+		if l.host == host && l.isForConfirmation == confirms {
 			return l
 		}
 	}
-	l := &link{gate: g, host: host, confirms: confirms}
-	g.links = append(g.links, l)
+	l := &hostConn{owner: g, host: host, isForConfirmation: confirms}
+	g.conns = append(g.conns, l)
 	return l
 }
 
-// arm moves the timer only forward, so that steady reads seldom touch it.
-func (g *gate) arm(now time.Time) {
-	due := now.Add(lookEvery)
-	for _, at := range [...]time.Time{g.machine.Due(), g.confirmations.machine.Due()} {
+// armTimer arms the timer for the next tick. An armed timer is only ever moved to an earlier time, so that a steady stream of reads seldom
+// touches it.
+func (g *shardBarrier) armTimer(now time.Time) {
+	due := now.Add(viewCheckInterval)
+	for _, at := range [...]time.Time{g.machine.NextTick(), g.confirmations.machine.NextTick()} {
 		if !at.IsZero() && at.Before(due) {
 			due = at
 		}
 	}
-	if !g.timer.Armed() || due.Before(g.alarm) {
-		g.alarm = due
+	if !g.timer.Armed() || due.Before(g.timerDue) {
+		g.timerDue = due
 		g.Loop.SetTimer(&g.timer, due.Sub(g.Loop.Now()))
 	}
 }
 
-func (g *gate) tick() {
+func (g *shardBarrier) tick() {
 	now := g.Loop.Now()
-	if !g.confirmations.machine.IsIdle() {
-		g.used = now
+	if !g.confirmations.machine.HoldsNoAnswers() {
+		g.lastUsed = now
 	}
-	idle := now.Sub(g.used)
-	if g.spec == nil || idle > g.spec.Wait && (idle >= keep || idle >= keepBorrowed && slices.ContainsFunc(g.links, func(l *link) bool { return l.borrowed })) {
-		g.end()
+	idle := now.Sub(g.lastUsed)
+	if g.spec == nil || idle > g.spec.MaxWait && (idle >= idleConnTimeout || idle >= clientDBIdleConnTimeout && slices.ContainsFunc(g.conns, func(l *hostConn) bool { return l.usesClientDatabase })) {
+		g.shutDown()
 		return
 	}
-	g.links = slices.DeleteFunc(g.links, func(l *link) bool { return l.spent(now) })
+	g.conns = slices.DeleteFunc(g.conns, func(l *hostConn) bool { return l.expireIfUnused(now) })
 	g.tickConfirmations()
 	g.step(&catchup.Event{Kind: catchup.Tick})
 }
 
-// moved gives up the connection to a standby's former server.
-func (g *gate) moved(host string) {
-	if l := g.link(host); l.conn != nil && time.Since(l.dialled) >= redial {
+// onStandbyReplaced handles the news that another server now stands behind a standby's host. It closes the connection that queries the
+// former server's WAL position, unless that connection is younger than minRedialInterval.
+func (g *shardBarrier) onStandbyReplaced(host string) {
+	if l := g.positionConn(host); l.conn != nil && time.Since(l.dialledAt) >= minRedialInterval {
 		l.fail(nil)
 		g.step(&catchup.Event{Kind: catchup.Tick})
 	}
 }
 
-// end sends those who wait to the primary, and closes the connections.
-func (g *gate) end() {
-	g.gates = slices.DeleteFunc(g.gates, func(o *gate) bool { return o == g })
+// shutDown sends all waiting reads to the primary, closes the connections, and removes g from the barrier.
+func (g *shardBarrier) shutDown() {
+	g.shards = slices.DeleteFunc(g.shards, func(o *shardBarrier) bool { return o == g })
 	g.Loop.StopTimer(&g.timer)
 	now := time.Now()
-	g.confirmBy(now, "", 0)
-	g.execute(now, g.machine.Step(now, &catchup.Event{Kind: catchup.Viewed}))
-	for _, l := range g.links {
+	g.setConfirmingPrimary(now, "", 0)
+	g.execute(now, g.machine.Step(now, &catchup.Event{Kind: catchup.ViewChanged}))
+	for _, l := range g.conns {
 		l.close()
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/actors/barrier/catchup"
-	"fencepost/actors/barrier/visible"
+	"fencepost/actors/barrier/commitvisibility"
 	"fencepost/actors/shard"
 	"fencepost/internal/auth"
 	"fencepost/internal/reads"
@@ -16,73 +16,77 @@ import (
 
 // Messages from a frontend.
 type (
-	// Await asks where a read may go that has arrived. Released answers once, within the Spec's Wait. The message belongs to the barrier until
-	// then, and cannot be taken back: a frontend that leaves does not use its memory again.
-	Await struct {
-		catchup.Waiter
+	// AwaitEligibleStandbys asks which standbys may serve a read that has just arrived. The barrier answers once with ReadReleased, within
+	// Spec.MaxWait. Until then the message belongs to the barrier and cannot be withdrawn, so a frontend that stops waiting must not reuse
+	// its memory.
+	AwaitEligibleStandbys struct {
+		catchup.ReadWaiter
 		Req  uint64
 		From *actor.PID
-		Spec *Spec
+		Spec *RouteWaitAndLoginConfig
 
-		answer Released
+		answer ReadReleased
 	}
-	// Confirm asks whether the primary shows every commit that a standby's answer can have shown. Confirmed answers once, within the
-	// Waiter's Wait. The message belongs to the barrier until then.
-	Confirm struct {
-		visible.Waiter
+	// ConfirmStandbyAnswer asks whether every commit that a standby's answer can reflect is visible on the primary. The barrier answers
+	// once with ConfirmResult, within HeldAnswer.MaxWait. Until then the message belongs to the barrier.
+	ConfirmStandbyAnswer struct {
+		commitvisibility.HeldAnswer
 		From *actor.PID
-		Spec *Spec
+		Spec *RouteWaitAndLoginConfig
 
-		answer Confirmed
+		answer ConfirmResult
 	}
-	// Moved says that a new connection to a standby's address has led to another server than the barrier's own. Nothing answers.
-	Moved struct {
+	// StandbyIdentityChanged says that a new connection to a standby's address has reached another server than the barrier's connection did. There
+	// is no reply.
+	StandbyIdentityChanged struct {
 		Shard *shard.Shard
 		Host  string
 	}
 )
 
-// Released answers Await: the read goes to the primary for the reason Why, and without one where the Await's Clearance says.
-type Released struct {
-	Req uint64
-	Why reads.Reason
+// ReadReleased answers AwaitEligibleStandbys. If FallbackReason is set, the read goes to the primary. Otherwise the request's Eligible field says
+// which standbys may serve it.
+type ReadReleased struct {
+	Req            uint64
+	FallbackReason reads.ServedByPrimaryReason
 }
 
-// Answer releases the read.
-func (m *Await) Answer(ctx actor.SenderContext, pass catchup.Clearance, why reads.Reason) {
-	m.Clearance, m.answer = pass, Released{m.Req, why}
+// Reply stores the eligible standbys in m.Eligible, and sends ReadReleased to the frontend. The parameter why becomes its FallbackReason.
+func (m *AwaitEligibleStandbys) Reply(ctx actor.SenderContext, eligible catchup.EligibleStandbys, why reads.ServedByPrimaryReason) {
+	m.Eligible = eligible
+	m.answer = ReadReleased{m.Req, why}
 	ctx.Send(m.From, &m.answer)
 }
 
-// IgnoreDeadLetterLogging keeps the answer to a client that has left out of the log.
-func (*Released) IgnoreDeadLetterLogging() {}
+// IgnoreDeadLetterLogging keeps this message from being logged as undeliverable when its client has already left.
+func (*ReadReleased) IgnoreDeadLetterLogging() {}
 
-// Confirmed answers Confirm. The standby's answer may go to the client, unless there is a reason Why.
-type Confirmed struct {
-	Of  *Confirm
-	Why reads.Reason
+// ConfirmResult answers ConfirmStandbyAnswer. The standby's answer may go to the client, unless FailureReason is set.
+type ConfirmResult struct {
+	Request       *ConfirmStandbyAnswer
+	FailureReason reads.ServedByPrimaryReason
 }
 
-// IgnoreDeadLetterLogging keeps the answer to a client that has left out of the log.
-func (*Confirmed) IgnoreDeadLetterLogging() {}
+// IgnoreDeadLetterLogging keeps this message from being logged as undeliverable when its client has already left.
+func (*ConfirmResult) IgnoreDeadLetterLogging() {}
 
-// Spec is what the barrier needs to know for the reads of one route; immutable.
-type Spec struct {
-	Shard *shard.Shard
-	Wait  time.Duration // reads_wait
-	// Logins are tried in their order.
-	Logins []Login
-	// As in lane.PoolSpec.
-	Timeout time.Duration
-	Tune    func(syscall.RawConn)
-	TLS     *tlsconf.Keeper
-	Stamp   uint64
+// RouteWaitAndLoginConfig is the barrier's configuration for the reads of one route, which stands for a client's database and user. It is immutable.
+type RouteWaitAndLoginConfig struct {
+	Shard   *shard.Shard
+	MaxWait time.Duration // reads_wait
+	// Logins are tried in order.
+	Logins []LoginCandidate
+	// These have the same meaning as the corresponding fields of lane.PoolSpec.
+	ConnectTimeout time.Duration
+	TuneSocket     func(syscall.RawConn)
+	TLS            *tlsconf.Keeper
+	TLSStamp       uint64
 }
 
-// Login is who logs in to which database, and with what.
-type Login struct {
+// LoginCandidate is a user, a database and a source of credentials with which the barrier can log in.
+type LoginCandidate struct {
 	User, Database string
 	Source         auth.Source
-	// Borrowed: clients use the database, and may want to drop it.
-	Borrowed bool
+	// IsClientDatabase says that clients use the database, and so may want to drop it.
+	IsClientDatabase bool
 }

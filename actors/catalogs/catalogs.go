@@ -1,8 +1,8 @@
-// Package catalogs reads the catalogs of databases in the background, so that no client waits for a read and no client's end stops one
-// (docs/dev/decisions/0053-the-catalog.md).
+// Package catalogs reads the catalogs of databases in the background, so that a client normally does not wait for a read, and no client's
+// disconnect stops a read (docs/dev/decisions/0053-the-catalog.md).
 //
-// Catalogs is the parent. It starts a reader for each Read. A reader runs on a goroutine of its own, and blocks until it is done.
-// It analyses the source of users' functions, so a panic there ends only that reader.
+// ReaderSupervisor is the parent actor. It starts a reader for each ReadRequest. A reader runs on a goroutine of its own, and blocks until
+// it is done. The reader also analyses the source of users' functions, so a panic in that analysis ends only the reader.
 package catalogs
 
 import (
@@ -13,24 +13,24 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/backend"
-	"fencepost/actors/strategy"
+	"fencepost/internal/supervision"
 )
 
-// ApplicationName is that of a reader's own connection.
+// ApplicationName is the application_name of a connection that a reader opens for itself.
 const ApplicationName = "fencepost catalog"
 
-// readerLimit bounds the life of a reader.
-const readerLimit = 5 * time.Minute
+// readerTimeout bounds the life of a reader, the actor that reads one database's catalog.
+const readerTimeout = 5 * time.Minute
 
-// Catalogs is the parent of the readers.
-type Catalogs struct {
+// ReaderSupervisor is the actor that starts and supervises the readers, each of which reads one database's catalog.
+type ReaderSupervisor struct {
 	Dialer backend.Dialer
 	Log    zerolog.Logger
 
-	// life ends when the actor stops.
-	life    context.Context
-	endLife context.CancelFunc
-	readers map[string]runningReader // by the ID of the actor
+	// lifetime ends when the actor stops.
+	lifetime       context.Context
+	cancelLifetime context.CancelFunc
+	readers        map[string]runningReader // by the reader's actor ID
 }
 
 type runningReader struct {
@@ -38,22 +38,22 @@ type runningReader struct {
 	cancel   context.CancelFunc
 }
 
-// Props are the props of the actor. It runs on no event loop.
-func Props(c *Catalogs) *actor.Props {
-	return strategy.Props(func() actor.Actor { return c }, actor.WithSupervisor(strategy.Stop(c.Log)))
+// Props returns the props of the ReaderSupervisor actor, which does not run on an event loop.
+func Props(c *ReaderSupervisor) *actor.Props {
+	return supervision.PropsWithBackoff(func() actor.Actor { return c }, actor.WithSupervisor(supervision.StopStrategy(c.Log)))
 }
 
 // Receive implements actor.Actor.
-func (c *Catalogs) Receive(ctx actor.Context) {
+func (c *ReaderSupervisor) Receive(ctx actor.Context) {
 	switch m := ctx.Message().(type) {
 	case *actor.Started:
-		c.life, c.endLife = context.WithCancel(context.Background())
+		c.lifetime, c.cancelLifetime = context.WithCancel(context.Background())
 		c.readers = map[string]runningReader{}
-	case *Read:
+	case *ReadRequest:
 		c.startReader(ctx, m)
-	case *Vacate:
+	case *CancelCatalogReads:
 		for _, r := range c.readers {
-			if m.Which(r.database) {
+			if m.MatchesDatabase(r.database) {
 				r.cancel()
 			}
 		}
@@ -63,19 +63,19 @@ func (c *Catalogs) Receive(ctx actor.Context) {
 			delete(c.readers, m.Who.Id)
 		}
 	case *actor.Stopping:
-		c.endLife()
+		c.cancelLifetime()
 	case *actor.Stopped, *actor.Restarting:
 	default:
 		c.Log.Error().Type("message_type", m).Msg("catalogs: unhandled message")
 	}
 }
 
-func (c *Catalogs) startReader(ctx actor.Context, m *Read) {
-	if c.life.Err() != nil { // the process is shutting down
+func (c *ReaderSupervisor) startReader(ctx actor.Context, m *ReadRequest) {
+	if c.lifetime.Err() != nil { // the process is shutting down
 		return
 	}
-	limited, cancel := context.WithTimeout(c.life, readerLimit)
-	r := &reader{Read: *m, dialer: c.Dialer, log: &c.Log, ctx: limited, shutdown: c.life.Done()}
-	pid := ctx.Spawn(strategy.Props(func() actor.Actor { return r }, actor.WithSupervisor(strategy.Stop(c.Log))))
+	limited, cancel := context.WithTimeout(c.lifetime, readerTimeout)
+	r := &reader{ReadRequest: *m, dialer: c.Dialer, log: &c.Log, ctx: limited, shutdown: c.lifetime.Done()}
+	pid := ctx.Spawn(supervision.PropsWithBackoff(func() actor.Actor { return r }, actor.WithSupervisor(supervision.StopStrategy(c.Log))))
 	c.readers[pid.Id] = runningReader{database: m.Server.Database, cancel: cancel}
 }

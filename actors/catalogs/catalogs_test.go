@@ -11,7 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/backend"
-	"fencepost/internal/catalog/watch"
+	"fencepost/internal/catalog/catalogcache"
 	"fencepost/internal/eventloop"
 	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/try"
@@ -31,22 +31,24 @@ func (badDialer) Dial(ctx context.Context, t backend.Target) (*backend.Login, er
 
 func TestEveryReadEndsItsTicket(t *testing.T) {
 	root := actortest.NewSystem().Root
-	parent := root.Spawn(Props(&Catalogs{Dialer: badDialer{}, Log: zerolog.Nop()}))
+	parent := root.Spawn(Props(&ReaderSupervisor{Dialer: badDialer{}, Log: zerolog.Nop()}))
 	for _, c := range []struct {
 		database string
 		end      func()
 		want     error
 	}{
 		{"panics", func() {}, errAnalysisFailed},
-		{"dropped", func() { root.Send(parent, &Vacate{Which: func(name string) bool { return name == "dropped" }}) }, context.Canceled},
+		{"dropped", func() {
+			root.Send(parent, &CancelCatalogReads{MatchesDatabase: func(name string) bool { return name == "dropped" }})
+		}, context.Canceled},
 		{"last", func() { try.Must(t, root.PoisonFuture(parent).Wait()) }, context.Canceled},
 	} {
-		registry := watch.NewRegistry(time.Hour, zerolog.Nop())
-		ticket, _ := registry.Watch("main", c.database).Take(time.Now(), "db1")
-		root.Send(parent, &Read{Ticket: ticket, Server: backend.Target{Database: c.database}})
+		registry := catalogcache.NewRegistry(time.Hour, zerolog.Nop())
+		ticket, _ := registry.GetOrCreate("main", c.database).TryBeginFetch(time.Now(), "db1")
+		root.Send(parent, &ReadRequest{Ticket: ticket, Server: backend.Target{Database: c.database}})
 		c.end()
-		poll.Await(t, c.database, func() bool { return registry.Failed.Load() == 1 })
-		if err := registry.Statuses(time.Now())[0].Err; !errors.Is(err, c.want) || ticket.Watch().Last() != nil {
+		poll.Await(t, c.database, func() bool { return registry.FailedFetches.Load() == 1 })
+		if err := registry.Statuses(time.Now())[0].Err; !errors.Is(err, c.want) || ticket.Watch().LatestCatalog() != nil {
 			t.Errorf("%s: %v, want %v", c.database, err, c.want)
 		}
 	}
@@ -57,16 +59,16 @@ func TestReadEndsWithItsLane(t *testing.T) {
 		loops, err := eventloop.NewGroup(eventloop.Options{Kind: eventloop.Portable, Loops: 1})
 		try.Must(t, err)
 		root := actortest.NewSystem().Root
-		parent := root.Spawn(Props(&Catalogs{Log: zerolog.Nop()}))
+		parent := root.Spawn(Props(&ReaderSupervisor{Log: zerolog.Nop()}))
 		silentLane := root.Spawn(actor.PropsFromFunc(func(actor.Context) {}))
 		for _, state := range []string{"stopping", "gone"} {
-			registry := watch.NewRegistry(time.Hour, zerolog.Nop())
-			ticket, _ := registry.Watch("main", "app").Take(time.Now(), "db1")
-			root.Send(parent, &Read{Ticket: ticket, Pool: Pool{Lane: silentLane, Loop: loops.Loop(0)}, MustBorrow: true})
+			registry := catalogcache.NewRegistry(time.Hour, zerolog.Nop())
+			ticket, _ := registry.GetOrCreate("main", "app").TryBeginFetch(time.Now(), "db1")
+			root.Send(parent, &ReadRequest{Ticket: ticket, Pool: PoolRef{Lane: silentLane, Loop: loops.Loop(0)}, MustBorrow: true})
 			synctest.Wait()
 			root.Stop(silentLane)
 			time.Sleep(time.Second)
-			if registry.Failed.Load() != 1 {
+			if registry.FailedFetches.Load() != 1 {
 				t.Errorf("the reader still waits for a lane that was %s", state)
 			}
 		}

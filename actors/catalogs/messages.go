@@ -5,35 +5,37 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/lane"
-	"fencepost/internal/catalog/watch"
+	"fencepost/internal/catalog/catalogcache"
 	"fencepost/internal/eventloop"
 )
 
-// Read asks for a read of a catalog. Nothing answers it: the result goes to the ticket's watch.
-type Read struct {
-	Ticket watch.Ticket
-	// Server is where a connection of the reader's own logs in.
+// ReadRequest asks for a read of a database's catalog. There is no reply: the result goes to the catalogcache.Watch that Ticket belongs to.
+type ReadRequest struct {
+	Ticket catalogcache.FetchPermit
+	// Server is where the reader logs in if it opens its own connection.
 	Server backend.Target
-	// Pool lends a connection for a short check, if the server has no room for another, or if MustBorrow is set.
-	Pool       Pool
+	// Pool lends the reader a connection in three cases: for a short check, if the server refuses a further connection, and if MustBorrow
+	// is set.
+	Pool       PoolRef
 	MustBorrow bool
 }
 
-// Pool says how to get a connection from a pool.
-type Pool struct {
+// PoolRef says how to get a connection from a pool.
+type PoolRef struct {
 	Lane   *actor.PID
-	Loop   eventloop.Loop // the lane's
+	Loop   eventloop.Loop // the lane's event loop
 	Target lane.Target
 }
 
-// Vacate ends the reads in some databases, so that they do not stand in the way of DROP DATABASE.
-type Vacate struct{ Which func(database string) bool }
+// CancelCatalogReads cancels the reads in the matching databases, so that their connections do not block DROP DATABASE.
+type CancelCatalogReads struct{ MatchesDatabase func(database string) bool }
 
-// The reader's messages to its borrower. The borrower answers its own start and each wantBytes with one delivery.
+// These are the reader's messages to its poolBorrower. The borrower sends one delivery with the result of its checkout, and one for each
+// requestBytes.
 type (
-	sendQuery []byte
-	wantBytes struct{}
-	giveBack  struct{}
+	sendQuery     []byte
+	requestBytes  struct{}
+	returnBackend struct{}
 )
 
 type delivery struct {

@@ -14,17 +14,18 @@ import (
 	"fencepost/internal/auth"
 	"fencepost/internal/catalog"
 	"fencepost/internal/pgerr"
-	"fencepost/internal/side"
+	"fencepost/internal/sideconn"
 )
 
-// maxFailureCost bounds what a failed read is charged. Its duration may have been a wait for a server that was gone.
+// maxFailureCost is the most time that a failed read of the catalog counts as having cost the server. The read may have spent its time
+// waiting for a server that was gone.
 const maxFailureCost = time.Second
 
 var errAnalysisFailed = errors.New("internal error in the analysis of the catalog")
 
-// reader is the actor of one Read.
+// reader is the actor that carries out one ReadRequest.
 type reader struct {
-	Read
+	ReadRequest
 	dialer backend.Dialer
 	log    *zerolog.Logger
 	// ctx ends when the read is to be given up, and shutdown when the process ends.
@@ -38,10 +39,10 @@ func (r *reader) Receive(self actor.Context) {
 		return
 	}
 	r.read(self)
-	// If the watch has put the next read off, a session or a lane asks for it later. They know whether this is still the right server.
-	if catalogWatch := r.Ticket.Watch(); catalogWatch.OwesRead() && r.ctx.Err() == nil {
-		if ticket, isDue := catalogWatch.Take(time.Now(), r.Server.Host); isDue {
-			next := r.Read
+	// If the watch has postponed the next read, a session or a lane requests it later. They know whether this is still the right server.
+	if catalogWatch := r.Ticket.Watch(); catalogWatch.SawDDLDuringLastFetch() && r.ctx.Err() == nil {
+		if ticket, isDue := catalogWatch.TryBeginFetch(time.Now(), r.Server.Host); isDue {
+			next := r.ReadRequest
 			next.Ticket = ticket
 			self.Send(self.Parent(), &next)
 		}
@@ -49,12 +50,13 @@ func (r *reader) Receive(self actor.Context) {
 	self.Stop(self.Self()) // This also stops a borrower, which gives its connection back.
 }
 
-// read ends the ticket, also if the analysis panics.
+// read checks whether the catalog is current, or reads it anew. It always reports the outcome through Ticket.Finish, even if the analysis
+// panics.
 func (r *reader) read(self actor.Context) {
 	var found *catalog.Catalog
 	var took time.Duration
 	err := errAnalysisFailed
-	defer func() { r.Ticket.Done(time.Now(), found, took, err) }()
+	defer func() { r.Ticket.Finish(time.Now(), found, took, err) }()
 	found, took, err = r.checkOrRead(self)
 }
 
@@ -62,7 +64,7 @@ func (r *reader) checkOrRead(self actor.Context) (*catalog.Catalog, time.Duratio
 	if !r.Ticket.IsShortCheck {
 		return r.connectAndRead(self)
 	}
-	last := r.Ticket.Watch().Last()
+	last := r.Ticket.Watch().LatestCatalog()
 	isUnchanged, checking := r.checkOnIdleConnection(self, last)
 	if isUnchanged {
 		return last, checking, nil
@@ -75,8 +77,8 @@ func (r *reader) connectAndRead(self actor.Context) (*catalog.Catalog, time.Dura
 	if r.MustBorrow {
 		return r.borrowAndRead(self)
 	}
-	r.Ticket.HasLoggedIn = true
-	conn, err := backend.OpenSide(r.ctx, r.dialer, r.Server)
+	r.Ticket.OpenedConnection = true
+	conn, err := backend.OpenSideConn(r.ctx, r.dialer, r.Server)
 	if auth.IsPasswordRefused(err) && !auth.IsPasswordWithheld(err) {
 		r.log.Warn().Str("database", r.Server.Database).Str("user", r.Server.User).Str("host", r.Server.Host).Err(err).
 			Msg("password was refused for a read of the catalog")
@@ -92,7 +94,7 @@ func (r *reader) connectAndRead(self actor.Context) (*catalog.Catalog, time.Dura
 }
 
 func (r *reader) borrowAndRead(self actor.Context) (*catalog.Catalog, time.Duration, error) {
-	conn, err := r.borrow(r.ctx, self, &borrower{pool: r.Pool})
+	conn, err := r.borrow(r.ctx, self, &poolBorrower{pool: r.Pool})
 	if err != nil {
 		return nil, 0, fmt.Errorf("get a connection of the pool: %w", err)
 	}
@@ -100,23 +102,25 @@ func (r *reader) borrowAndRead(self actor.Context) (*catalog.Catalog, time.Durat
 }
 
 // readFrom reads the catalog and closes conn.
-func (r *reader) readFrom(conn *side.Conn) (*catalog.Catalog, time.Duration, error) {
+func (r *reader) readFrom(conn *sideconn.Conn) (*catalog.Catalog, time.Duration, error) {
 	defer conn.Close()
 	began := time.Now()
-	found, cost, err := catalog.Read(server{r.ctx, conn}, r.Ticket.Watch().Last(), r.Ticket.Options())
-	if err != nil { // the server has not said how long it has worked
+	found, cost, err := catalog.Fetch(catalogConn{r.ctx, conn}, r.Ticket.Watch().LatestCatalog(), r.Ticket.FetchOptions())
+	if err != nil { // the server has not reported how long it has worked
 		cost = max(cost, min(time.Since(began), maxFailureCost))
 	}
-	if lost := conn.Lost(); lost != nil { // Unlike the errors of package catalog, this one is not logged.
+	if lost := conn.DisconnectError(); lost != nil { // Unlike the errors of package catalog, this one is not logged.
 		err = fmt.Errorf("the connection has ended: %w", lost)
 	}
 	return found, cost, err
 }
 
-// server implements catalog.Connection.
-type server struct {
+// catalogConn implements catalog.Querier.
+type catalogConn struct {
 	ctx  context.Context
-	conn *side.Conn
+	conn *sideconn.Conn
 }
 
-func (s server) Query(sql string, row side.RowFunc) error { return s.conn.Query(s.ctx, sql, row) }
+func (s catalogConn) Query(sql string, row sideconn.RowFunc) error {
+	return s.conn.Query(s.ctx, sql, row)
+}

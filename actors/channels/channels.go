@@ -20,9 +20,9 @@ import (
 	"fencepost/actors/channels/registry"
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
-	"fencepost/actors/strategy"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/supervision"
 )
 
 // checkEvery is how often each connection must show that it is alive: one on which nothing comes looks like one that is dead.
@@ -45,7 +45,7 @@ type Channels struct {
 
 // Props are the props of a Channels actor.
 func Props(c *Channels) *actor.Props {
-	return strategy.Props(func() actor.Actor { return c }, actor.WithDispatcher(c.Loop),
+	return supervision.PropsWithBackoff(func() actor.Actor { return c }, actor.WithDispatcher(c.Loop),
 		actor.WithMailbox(func() actor.Mailbox { return c.Loop.NewMailbox() }))
 }
 
@@ -59,7 +59,7 @@ func (c *Channels) Receive(ctx actor.Context) {
 			l.unlisten(m)
 		}
 	case *Convert:
-		c.convert(m)
+		c.convertNotifications(m)
 	case *lane.Attached:
 		if l := c.answered(m.Req); l != nil {
 			l.lane = m.Lane.PID
@@ -100,8 +100,8 @@ func (c *Channels) Receive(ctx actor.Context) {
 	}
 }
 
-// WhileDown implements strategy.Responder.
-func (c *Channels) WhileDown(ctx actor.Context) (keep bool) {
+// ReceiveWhileDown implements supervision.DowntimeResponder.
+func (c *Channels) ReceiveWhileDown(ctx actor.Context) (keep bool) {
 	switch m := ctx.Message().(type) {
 	case *Listen:
 		ctx.Send(m.From, &Missed{Err: pgerr.NotificationsMissed(errStopped)})
@@ -167,7 +167,7 @@ func (c *Channels) answered(req uint64) *listener {
 
 func (c *Channels) tick() {
 	for _, l := range c.listeners {
-		l.converter.remembered = nil // Clients ask for the same conversion at nearly the same time.
+		l.converter.cache = nil // Clients ask for the same conversion at nearly the same time.
 		l.check()
 	}
 	if len(c.listeners) > 0 {

@@ -10,7 +10,7 @@ import (
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/conversation"
-	"fencepost/internal/mono"
+	"fencepost/internal/monotime"
 	"fencepost/internal/ownsql"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
@@ -41,7 +41,7 @@ func (l *listener) deadline() time.Time {
 func (l *listener) checkout() {
 	c := l.channels
 	l.asked = &lane.Checkout{From: c.self, Target: lane.ReadWrite}
-	l.asked.Req, l.asked.Enqueued, l.asked.Deadline = c.next(l), c.Loop.Clock().Now(), mono.Of(l.deadline())
+	l.asked.Req, l.asked.Enqueued, l.asked.Deadline = c.next(l), c.Loop.Clock().Now(), monotime.FromTime(l.deadline())
 	c.root.Send(l.lane, l.asked)
 }
 
@@ -59,15 +59,15 @@ func (c *Channels) granted(m *lane.Granted) {
 		c.root.Send(l.lane, &lane.Spoiled{Backend: m.Backend, Checkout: l.asked})
 	default:
 		l.backend = m.Backend
-		l.backend.Serve(l, nil)
+		l.backend.BeginLease(l, nil)
 		l.ask(alive, settingsOf(m.Backend)+"LISTEN "+Quote(c.Mark))
-		l.checkRoom()
+		l.startCapacityCheck()
 	}
 }
 
 // settingsOf are those of a connection that listens. With SQL_ASCII the server converts nothing: its clients' encodings differ.
 func settingsOf(b *backend.Backend) string {
-	sql := ownsql.ReadCommitted + ";SET application_name = 'fencepost channels'; SET synchronous_commit = off; SET client_encoding = 'SQL_ASCII'; "
+	sql := ownsql.SetReadCommitted + ";SET application_name = 'fencepost channels'; SET synchronous_commit = off; SET client_encoding = 'SQL_ASCII'; "
 	sql += "SET statement_timeout = '0'; SET lock_timeout = '0'; "        // a NOTIFY waits for those of other sessions when it commits
 	sql += "SET default_transaction_isolation = 'read committed'; "       // the server takes a snapshot to deliver notifications
 	sql += "SET jit = 'off'; SET max_parallel_workers_per_gather = '0'; " // a conversion is too small for either
@@ -84,7 +84,7 @@ func settingsOf(b *backend.Backend) string {
 // ask sends SQL to the server.
 func (l *listener) ask(r request, sql string) {
 	l.requests = append(l.requests, r)
-	l.backend.Conversation().Sent(wire.MsgQuery)
+	l.backend.Conversation().NoteSent(wire.MsgQuery)
 	l.backend.Write(wire.AppendQuery(nil, sql))
 }
 
@@ -121,7 +121,7 @@ func (l *listener) lost(why error) {
 // giveBack ends the lease.
 func (l *listener) giveBack(condition pool.Condition) {
 	if b := l.backend; b != nil {
-		b.Release(backend.Leftovers{})
+		b.EndLease(backend.StateLeftByHolder{})
 		l.released(b, condition)
 	}
 }
@@ -154,7 +154,7 @@ func (l *listener) ServerLost(e *pgerr.Error) {
 func (l *listener) ServerDrained() {}
 
 // ServerData implements backend.Holder.
-func (l *listener) ServerData(answers conversation.Answers, _ backend.Seen) {
+func (l *listener) ServerData(answers conversation.Answers, _ backend.AnswerSummary) {
 	l.silent = false
 	for i := 0; i < len(answers) && l.backend != nil; i++ {
 		if answers[i].IsUnfinished { // A notification has 8000 bytes at most, and an error seldom more.
@@ -173,9 +173,9 @@ func (l *listener) answer(a *conversation.Answer) {
 	case wire.MsgDataRow:
 		for row := range wire.Messages(a.Bytes) {
 			if l.roomCheck != nil {
-				l.roomCheck.takeFreePlaces(row.Body)
+				l.roomCheck.handleFreeSlotsRow(row.Body)
 			} else {
-				l.converter.takeRow(row.Body)
+				l.converter.handleResultRow(row.Body)
 			}
 		}
 	case wire.MsgErrorResponse:
@@ -185,7 +185,7 @@ func (l *listener) answer(a *conversation.Answer) {
 		l.requests, l.failure = l.requests[1:], nil
 		switch {
 		case done == countsPlaces:
-			l.finishRoomCheck()
+			l.finishCapacityCheck()
 		case done == converts:
 			l.finishConversion(failure)
 		case failure != nil && done == listens && l.registry.Unmarked():

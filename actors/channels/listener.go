@@ -38,8 +38,8 @@ type listener struct {
 	silent   bool         // nothing has come since the last check
 	failure  *pgerr.Error // of the request that is being answered
 
-	roomCheck *roomCheck // nil unless one is under way
-	converter converter
+	roomCheck *capacityCheck // nil unless one is under way
+	converter encodingConverter
 
 	touched []*client // who has a batch
 

@@ -74,7 +74,7 @@ type Notification struct {
 
 // IsASCII reports whether the channel and the payload have the same bytes in every encoding.
 func (n *Notification) IsASCII() bool {
-	return !slices.ContainsFunc(n.Message[textsOffset:], func(b byte) bool { return b >= utf8.RuneSelf })
+	return !slices.ContainsFunc(n.Message[channelNameOffset:], func(b byte) bool { return b >= utf8.RuneSelf })
 }
 
 // Conversion is a NotificationResponse in a client's encoding, or the error that ends that client instead. Many clients share it.

@@ -20,6 +20,7 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/backend/cancellease"
+	"fencepost/actors/backend/serversession"
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
@@ -64,7 +65,7 @@ func bubble(t *testing.T, f func(r *rig)) {
 		r.spec = &lane.PoolSpec{Shard: shard.NewStatic("main", "server:5432"), Size: 2, DBName: "db", Source: auth.NewCredentials("", ""), Dial: time.Second,
 			WaitLimit: 5 * time.Second, Limits: pool.Config{RetryMax: time.Second, Concurrency: 8, PoolSize: 2, IdleTimeout: time.Minute}}
 		deps := &lane.Deps{Budgets: lane.NewBudgets(), Log: log, NextID: func() uint64 { return ids.Add(1) }, ShardOf: func(string) *actor.PID { return sink },
-			Backend: &backend.Deps{Group: r.group, Dialer: r.server, Names: backend.BaseNames, Log: log, Cancels: &atomic.Int64{},
+			Backend: &backend.Deps{Group: r.group, Dialer: r.server, Names: serversession.DefaultTrackedParams, Log: log, Cancels: &atomic.Int64{},
 				CancelLimit: func() time.Duration { return time.Second }, CancelVanished: func() bool { return false },
 				Leases: func() backend.CancelLeases { return &cancellease.Machine{} }}}
 		r.lanes = r.system.Root.Spawn(lane.LanesProps(&lane.Lanes{Deps: deps, Loop: loop}))

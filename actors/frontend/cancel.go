@@ -9,22 +9,22 @@ import (
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/catalog"
 	"fencepost/internal/pgerr"
-	"fencepost/internal/replay"
 	"fencepost/internal/request"
 )
 
-// cancelQuery carries out a client's cancel request. It cancels what the client runs or waits for. An idle client has nothing to cancel.
+// cancelQuery carries out a client's cancel request. It cancels the client's request, whether that is running or waiting. An idle client
+// has nothing to cancel.
 func (f *Frontend) cancelQuery(m *cancelkey.CancelQuery) {
 	if f.isHeld {
 		f.serveHeldRequest()
 	}
 	switch {
-	case f.responder != nil && f.responder.Cancel():
-	case f.awaitsBarrier():
+	case f.responder != nil && f.responder.CancelHeldStatement():
+	case f.standbyRead().AwaitsBarrier():
 		f.Stats.QueueCancels++
-		f.beginMove(f.lease.ConditionWithoutInspection(), true)
-	case f.holdsAnswer():
-		f.cancelHeldAnswer()
+		f.beginMoveToPrimary(f.lease.UninspectedCheckinCondition(), true)
+	case f.standbyRead().HoldsAnswer():
+		f.lease.standbyRead.CancelHeldAnswer()
 	case f.phase == phase.Active:
 		if f.lease.noteCancel() {
 			f.lane.Send(f.Root, &lane.CancelLease{Backend: f.lease.Backend, Cancel: &backend.Cancel{Holder: f, Done: m.Done, Failed: m.Failed}})
@@ -33,19 +33,19 @@ func (f *Frontend) cancelQuery(m *cancelkey.CancelQuery) {
 	case f.waitsWithLoneSync():
 		f.Stats.IdleCancels++
 	case f.phase == phase.Waiting: // the request is still in the pool's queue
-		f.TraceWait(f.requested, nil, pgerr.Canceled())
+		f.TraceCheckoutWait(f.requested, nil, pgerr.Canceled())
 		f.Stats.QueueCancels++
-		f.takeBack(pgerr.Canceled())
-	case f.ownQuery.isFor(relay.BeforeRequest):
-		// The request waits for a query of Fencepost's own, such as the one that applies the client's settings. Nobody will read that
-		// query's answers, so the state of the connection is unknown, and it must be reset before its next use.
+		f.abandonCheckout(pgerr.Canceled())
+	case f.ownQuery.hasPurpose(relay.BeforeRequest):
+		// The request waits for an internal query, such as the query that applies the client's settings. Nobody will read that query's
+		// answers, so the state of the connection is unknown, and the connection must be reset before its next use.
 		f.Stats.QueueCancels++
 		f.lease.Leftovers.NeedsReset = true
-		f.giveBack(pool.Dirty)
-		f.refuse(pgerr.Canceled())
-	case f.loss.is(recovering): // the request's connection was lost, and it has not been repeated on another yet
-		f.refuse(pgerr.Canceled())
-	case f.ownQuery.isFor(relay.ForReplay):
+		f.checkIn(pool.Dirty)
+		f.refuseRequest(pgerr.Canceled())
+	case f.failover.IsRecovering(): // the request's connection was lost, and the request has not been repeated yet
+		f.refuseRequest(pgerr.Canceled())
+	case f.ownQuery.hasPurpose(relay.ForReplay):
 		// A repeated read has run to its end, and only its transaction is being closed. The cancel comes too late, as it may on a server.
 	case f.Stats != nil: // the client has logged in
 		f.Stats.IdleCancels++
@@ -57,66 +57,59 @@ func (f *Frontend) cancelQuery(m *cancelkey.CancelQuery) {
 // false if the server has nothing to cancel.
 func (l *lease) noteCancel() bool {
 	l.Journal.NoteCancel()
-	if l.Server.Outstanding() == 0 {
+	if l.Server.PendingCount() == 0 {
 		l.Stats.IdleCancels++
 		return false
 	}
 	return true
 }
 
-// interrupt cancels what runs, for query_timeout. The client's further requests wait until the backend has answered, because the cancel
-// could hit their commit.
+// cancelForQueryTimeout cancels the running request because it has exceeded query_timeout. If a standby has answered, and its answer is
+// held back until the primary shows the same commits, it cancels only that answer. Otherwise it sends the backend an Interrupt. The
+// client's further requests wait until the backend has answered, because the cancel could hit their commit.
 //
-// A cancel that hits a commit while it waits for a synchronous standby makes that commit visible although no standby has it. So the
-// backend is told whether the request may commit and whether it may write, and it decides whether a cancel is safe.
-func (f *Frontend) interrupt() {
-	if f.holdsAnswer() {
-		f.cancelHeldAnswer()
+// If a cancel hits a commit that waits for a synchronous standby, the commit becomes visible although no standby has it. So the Interrupt
+// says whether the request may commit and whether it may write, and the backend decides whether a cancel is safe.
+func (f *Frontend) cancelForQueryTimeout() {
+	if f.standbyRead().HoldsAnswer() {
+		f.lease.standbyRead.CancelHeldAnswer()
 		return
 	}
 	l := f.lease
-	interrupt := &backend.Interrupt{Holder: f, ReplyTo: f.Self, Lease: l.number, MayCommit: f.mayHaveCommitted(), Access: f.unansweredAccess()}
+	interrupt := &backend.Interrupt{Holder: f, ReplyTo: f.Self, Lease: l.number, MayCommit: f.mayHaveCommitted(), Access: f.pendingRequestAccess()}
 	if l.noteCancel() {
 		l.timeout.cancelIsUnderWay = true
 		f.lane.Send(f.Root, &lane.InterruptLease{Backend: l.Backend, Interrupt: interrupt})
 	}
 }
 
-// interrupted takes the backend's answer to interrupt.
-func (f *Frontend) interrupted(m *backend.Interrupted) {
+// onTimeoutCancelDone handles the backend's answer to the Interrupt from cancelForQueryTimeout.
+func (f *Frontend) onTimeoutCancelDone(m *backend.Interrupted) {
 	l := f.lease
 	switch {
 	case l == nil || l.number != m.Lease: // the request has ended, and its lease too
-	case m.Spared && f.phase == phase.Active && !l.Server.Answered():
+	case m.Spared && f.phase == phase.Active && !l.Server.AllAnswered():
 		// No cancel was sent, because the request may be waiting in its commit. The client must not wait beyond its time limit, and
 		// cannot be told that the request has failed. So its session ends with an error that says that the outcome is unknown.
 		f.kill(pgerr.CommitWaits())
-	case l.Backend.Spoiled(): // the cancel may yet arrive at any time, and hit another request
+	case l.Backend.Cancels.HasUnconfirmedCancel(): // the cancel may yet arrive at any time, and hit another request
 		f.kill(pgerr.QueryNotCanceled())
 	default:
 		l.timeout.cancelIsUnderWay = false
 	}
 }
 
-// mayHaveCommitted reports whether a request that the server has not answered has committed or may still commit. It asks whether the
-// outcome would be unknown if the connection were lost now. A read that is being repeated after a lost connection cannot commit
-// anything: it runs in a read-only transaction of Fencepost's own, which is called its guard.
+// mayHaveCommitted reports whether a request that the server has not answered has committed or may still commit.
 func (f *Frontend) mayHaveCommitted() bool {
-	if f.phase != phase.Active || f.lease == nil {
+	if f.phase != phase.Active || f.lease == nil || f.serverWaitsForClient() || f.lease.Server.OnlyStreamsReplication() {
 		return false
 	}
-	if f.serverOnlyWaits() || f.lease.Server.OnlyStreams() || f.loss.is(guarded) {
-		return false
-	}
-	facts, _ := f.factsOfLoss()
-	facts.Unsent = false   // this connection lives on, so bytes that have not left for the server yet will still be sent
-	facts.Cancelled = true // the end of the session may cancel them
-	return replay.Decide(facts).Outcome == replay.Unknown
+	return f.failover.MayHaveCommitted(failoverSession{f}.Snapshot())
 }
 
-// unansweredAccess says whether the requests that the server has not answered can write. It reads their texts from the journal, so it is
+// pendingRequestAccess says whether the requests that the server has not answered can write. It reads their texts from the journal, so it is
 // meant for the rare moment before a cancel.
-func (f *Frontend) unansweredAccess() catalog.Access {
+func (f *Frontend) pendingRequestAccess() catalog.WriteVerdict {
 	l := f.lease
 	sent := l.UnansweredRequest()
 	// Inside a transaction, a request can commit earlier writes, or execute a portal whose text is no longer known.
@@ -124,14 +117,14 @@ func (f *Frontend) unansweredAccess() catalog.Access {
 		return catalog.MayWrite
 	}
 	watch := l.CatalogWatch()
-	isCurrent := watch.Known(f.requested) != nil
-	// After a Parse, a statement's name may stand for another text than it did when it was bound.
+	isCurrent := watch.CurrentCatalog(f.requested) != nil
+	// After a Parse, a statement's name may refer to another text than it did at the time of the Bind.
 	namesAreReliable := request.CountParses(sent) == 0
 
-	judge := watch.Last().JudgeAccess(isCurrent)
+	judge := watch.LatestCatalog().NewWriteChecker(isCurrent)
 	for len(sent) > 0 {
-		r := l.ReadRequest(sent)
-		if !r.IsRegular() {
+		r := l.AnalyseRequest(sent)
+		if !r.IsCompleteAndWellFormed() {
 			return catalog.MayWrite
 		}
 		for i := range r.Statements {
@@ -141,9 +134,9 @@ func (f *Frontend) unansweredAccess() catalog.Access {
 			if len(text) == 0 || (wasFoundByName && !namesAreReliable) {
 				return catalog.MayWrite
 			}
-			judge.Add(text)
+			judge.AddStatements(text)
 		}
 		sent = sent[r.Len:]
 	}
-	return judge.Access()
+	return judge.Verdict()
 }

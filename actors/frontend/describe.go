@@ -11,7 +11,7 @@ import (
 
 // row describes the session for SHOW CLIENTS.
 func (f *Frontend) row() ClientRow {
-	r := ClientRow{ID: f.ID, User: f.User, Database: f.Database, State: f.phase.State(), Connected: f.connected.Time(), Requested: f.requested.Time(), PID: f.key.Pid}
+	r := ClientRow{ID: f.ID, User: f.User, Database: f.Database, State: f.phase.ShowClientsState(), Connected: f.connected.ToTime(), Requested: f.requested.ToTime(), PID: f.key.Pid}
 	if f.Conn != nil && f.phase != phase.Ended {
 		r.Remote, r.Local = f.Conn.RemoteAddr(), f.Conn.LocalAddr()
 		r.TLS = f.Conn.TLS().String()
@@ -25,11 +25,11 @@ func (f *Frontend) row() ClientRow {
 		if l := b.Login(); l != nil {
 			r.BackendPID = l.PID
 		}
-		if f.lease.outlastsTransaction() && b.Conversation().Idle() {
+		if f.lease.continuesAfterTransaction() && b.Conversation().Idle() {
 			r.State = "idle"
 		}
 	}
-	r.IsAtWork = f.work().IsLong
+	r.IsAtWork = f.unfinishedWork().IsLong
 	r.Pinned = f.session.Pins.String()
 	r.ApplicationName = f.applicationName()
 	if f.Route != nil {
@@ -40,10 +40,10 @@ func (f *Frontend) row() ClientRow {
 }
 
 func (f *Frontend) applicationName() string {
-	if !f.session.Params.Known() {
+	if !f.session.Tracked.IsInitialized() {
 		return ""
 	}
-	return f.Deps.Names.Value(f.session.Params, "application_name")
+	return f.Deps.TrackedParams.Value(f.session.Tracked, "application_name")
 }
 
 // ClientRow describes a client; a copy.
@@ -63,13 +63,13 @@ type ClientRow struct {
 	ServerUser      string
 	TLS             string            // version and cipher; "" for none
 	Pinned          string            // why it keeps its server connection between transactions; "" if it does not, and in session mode
-	IsAtWork        bool              // as Work.IsLong means it
+	IsAtWork        bool              // as SessionActivitySummary.IsLong means it
 	Replication     *lane.Replication // nil for an ordinary client
 }
 
 // consoleRow describes a session of the console for SHOW CLIENTS.
 func consoleRow(c *console.Session) ClientRow {
-	r := ClientRow{Console: true, ID: c.ID, User: c.User, Database: c.Database, State: "ended", Connected: c.Connected.Time(), Requested: c.Requested.Time(), PID: c.Key.Pid}
+	r := ClientRow{Console: true, ID: c.ID, User: c.User, Database: c.Database, State: "ended", Connected: c.ConnectedAt.ToTime(), Requested: c.LastRequestAt.ToTime(), PID: c.CancelKey.Pid}
 	if !c.Ended {
 		r.State, r.Remote, r.Local, r.TLS = "idle", c.Conn.RemoteAddr(), c.Conn.LocalAddr(), c.Conn.TLS().String()
 	}

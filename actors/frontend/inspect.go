@@ -11,7 +11,7 @@ import (
 // inspect sends the inspection that NeedsInspection has found due.
 func (f *Frontend) inspect() {
 	f.Stats.Inspections++
-	f.ask(f.lease.Inspection(), (*Frontend).inspected)
+	f.runInternalQuery(f.lease.InspectionQuery(), (*Frontend).inspected)
 }
 
 // inspected takes the server's answers.
@@ -20,29 +20,29 @@ func (f *Frontend) inspected(answers []byte) {
 	e := relay.FirstError(answers)
 	switch {
 	case e == nil:
-		l.ReadInspection(answers)
-	case l.MayInspectAgain(e):
-	case session.Changes.EndWithDiscard():
-		l.LearnFromDiscard()
-	case l.InspectsOnAGuess: // Nothing shows that the client has any state, so the connection is only reset.
-		f.giveBack(l.ConditionWithoutInspection())
-		session.Changes = nil
+		l.ApplyInspectionResult(answers)
+	case l.ShouldRetryInspection(e):
+	case session.UninspectedChanges.EndedWithDiscardAll():
+		l.AssumeSessionDiscarded()
+	case l.InspectionIsPrecautionary: // Nothing shows that the client has any state, so the connection is only reset.
+		f.checkIn(l.UninspectedCheckinCondition())
+		session.UninspectedChanges = nil
 		f.becomeIdle()
 		return
 	default: // It may have hit a time limit of the client's own. The client stays on the connection until an inspection succeeds.
-		l.WarnOfDeniedInspection(e, &f.sessions.deniedInspections)
+		l.LogInspectionDenied(e, &f.sessions.deniedInspections)
 		session.InspectionFailed = true
-		session.Pins |= state.Unknown
+		session.Pins |= state.PinInspectionFailed
 	}
-	f.resume()
+	f.resumeAfterInternalQuery()
 }
 
 // checkPins finds out what a client in session mode would lose with its connection.
 func (f *Frontend) checkPins() {
-	f.ask(relay.PinsQuery(), func(f *Frontend, answers []byte) {
-		f.lease.checkedPins = relay.ReadPins(answers)
+	f.runInternalQuery(relay.PinsQuery(), func(f *Frontend, answers []byte) {
+		f.lease.checkedPins = relay.ParsePinsResult(answers)
 		f.lease.pinsAreChecked = true
-		f.resume()
+		f.resumeAfterInternalQuery()
 	})
 }
 
@@ -50,12 +50,12 @@ func (f *Frontend) checkPins() {
 func (f *Frontend) restoreStartupSettings() {
 	b, wanted := f.lease.Backend, f.session.Settings
 	f.lease.LacksStartupSettings = false
-	f.ask(f.lease.QueryAfterAnswer(ownsql.ReadCommitted, state.Change(b.Settings(), wanted)), func(f *Frontend, answers []byte) {
+	f.runInternalQuery(f.lease.NewQueryBetweenRequests(ownsql.SetReadCommitted, state.Change(b.Session.UnreportedSettings(), wanted)), func(f *Frontend, answers []byte) {
 		if e := relay.FirstError(answers); e != nil {
 			f.fail(e)
 			return
 		}
-		b.NoteSettings(wanted, 0)
-		f.resume()
+		b.Session.NoteSettings(wanted, 0)
+		f.resumeAfterInternalQuery()
 	})
 }

@@ -3,110 +3,116 @@ package frontend
 import (
 	"time"
 
+	"fencepost/actors/frontend/autoprepare"
+	"fencepost/actors/frontend/lastvalwait"
 	"fencepost/actors/frontend/receipts"
 	"fencepost/actors/frontend/relay"
-	"fencepost/actors/frontend/reset"
-	"fencepost/actors/frontend/reuse"
-	"fencepost/actors/frontend/sequences"
+	"fencepost/actors/frontend/resetrewrite"
 	"fencepost/actors/frontend/shared"
 	"fencepost/actors/frontend/standby"
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/state"
 )
 
-// lease is the session's present use of a server connection. Its memory belongs to the event loop, which uses it again for a later
-// grant. A pointer to a lease that has ended may be read until the present callback returns, and not after that.
+// lease is the session's current use of a server connection. Its memory belongs to the event loop, which reuses it for a later grant. A
+// pointer to a lease that has ended may be read only until the current callback returns.
 type lease struct {
 	relay.Lease
-	sessionsPart
-	// featureMemory spares the features an allocation for each transaction. A part is cleared when its feature joins.
-	featureMemory struct {
-		sequence   sequences.Hold
-		standby    standby.Read
-		beforeRead standby.BeforeRead
-		receipts   receipts.Taker
-		reuse      reuse.Parse
+	leaseState
+	// featureStorage is memory for the features, so that they do not allocate for each transaction. Each field is reset when its feature
+	// joins the lease.
+	featureStorage struct {
+		sequence   lastvalwait.BackendHold
+		standby    standby.RoutedRead
+		beforeRead standby.ReadAfterResetDelay
+		receipts   receipts.Collector
+		reuse      autoprepare.ParseTracker
 	}
 }
 
-// sessionsPart is what only the session knows of a lease. It begins as zero.
-type sessionsPart struct {
-	// number tells this lease from all others on its loop. Messages that may arrive after its end carry it.
+// leaseState is the part of a lease that package relay does not see. It is zeroed for each new lease.
+type leaseState struct {
+	// number is unique among the leases of an event loop. Messages that may arrive after the lease has ended carry this number.
 	number uint64
-	// These are the features that the session itself deals with, for example when the connection is lost. Each is nil unless in force.
-	sequence *sequences.Hold
-	standby  *standby.Read
-	receipts *receipts.Taker
-	reuse    *reuse.Parse
+	// These are the features that the Frontend calls directly, for example when the connection is lost. Each is nil unless it has joined
+	// the lease.
+	sequenceHold *lastvalwait.BackendHold
+	standbyRead  *standby.RoutedRead
+	receipts     *receipts.Collector
+	autoPrepare  *autoprepare.ParseTracker
 
-	timeout queryTimeout
-	silence silence
-	// timesTransaction is set while the time since Frontend.txBegan counts as a transaction in the statistics.
-	timesTransaction bool
-	// pinsAreChecked is set from checkPins until the next request is answered. checkedPins is its last result.
+	timeout     queryTimeout
+	clientStall clientStall
+	// isTimingTransaction is set while the time since Frontend.txBegan counts as a transaction in the statistics.
+	isTimingTransaction bool
+	// pinsAreChecked is set by checkPins, and cleared when the next request is answered. checkedPins is the latest result of checkPins.
 	pinsAreChecked bool
 	checkedPins    state.Pins
-	// waited is how long the present transaction has waited for the connection.
-	waited time.Duration
-	// unsentAfterPrelude counts the bytes at the end of backend.PrecededRequest that are back in the client's stash.
+	// checkoutWait is how long the present transaction has waited for the connection. It is 0 in session mode, and for all but the first
+	// transaction of the lease.
+	checkoutWait time.Duration
+	// unsentAfterPrelude counts the bytes at the end of Backend.RequestAfterPrelude that could not be sent yet, and are back in the
+	// client's stash. A retry must not put them there a second time.
 	unsentAfterPrelude int
 }
 
-// joinFeatures puts in force what the settings and the client's state call for. A feature that every lease of a database needs gets its
-// line here. Those that depend on the connection have joined before: see granted and prepare.
+// joinFeatures adds the features to the lease that the settings and the client's state call for. A new feature that every lease of a
+// database needs belongs here. Features that depend on the connection have joined earlier, in granted and setUpLease.
 func (f *Frontend) joinFeatures() {
 	l := f.lease
-	if f.attempt.standby.PrecedesRead {
-		l.featureMemory.beforeRead.Join(&l.Lease)
+	if f.attempt.standbyPlan.IsResetBeforeRead {
+		l.featureStorage.beforeRead.JoinLease(&l.Lease)
 	}
 	if f.listening != nil {
-		f.listening.Join(&l.Lease)
+		f.listening.JoinLease(&l.Lease)
 	}
 	if f.reset != nil {
-		f.reset.Join(&l.Lease)
+		f.reset.JoinLease(&l.Lease)
 	}
 	if f.responder != nil {
-		f.responder.Join(&l.Lease)
+		f.responder.JoinLease(&l.Lease)
 	}
-	if f.Route.PrepareUnnamed && f.Mode != shared.Session {
-		l.reuse = l.featureMemory.reuse.Join(&l.Lease, &f.sessions.reuseLog)
+	if f.Route.PrepareUnnamed && f.Mode != shared.SessionMode {
+		l.autoPrepare = l.featureStorage.reuse.JoinLease(&l.Lease, &f.sessions.reuseLog)
 	}
 }
 
-// MayReset implements Recruiter.
-func (f *Frontend) MayReset() {
+// OnPossibleSettingReset adds the feature of package resetrewrite, before SQL that may reset a setting of the client's startup packet. It
+// implements relay.FeatureActivator.
+func (f *Frontend) OnPossibleSettingReset() {
 	if f.reset == nil {
-		f.reset = reset.New(&f.lease.Lease)
+		f.reset = resetrewrite.New(&f.lease.Lease)
 	}
 }
 
-// UsesSequence implements Recruiter.
-func (f *Frontend) UsesSequence(use relay.SequenceUse) { f.sequenceHold().NoteUse(use) }
+// OnSequenceUse implements relay.FeatureActivator.
+func (f *Frontend) OnSequenceUse(use relay.SequenceUse) { f.sequenceHold().NoteSequenceUse(use) }
 
-// sequenceHold returns that feature, which joins at the first call.
-func (f *Frontend) sequenceHold() *sequences.Hold {
+// sequenceHold returns the feature that keeps the server connection after a call of nextval(), for lastval_wait. The first call adds it to
+// the lease.
+func (f *Frontend) sequenceHold() *lastvalwait.BackendHold {
 	l := f.lease
-	if l.sequence == nil {
-		l.sequence = l.featureMemory.sequence.Join(&l.Lease, &f.sessions.waste)
+	if l.sequenceHold == nil {
+		l.sequenceHold = l.featureStorage.sequence.JoinLease(&l.Lease, &f.sessions.waste)
 	}
-	return l.sequence
+	return l.sequenceHold
 }
 
-// outlastsTransaction reports whether the lease may go on when the present transaction is over.
-func (l *lease) outlastsTransaction() bool {
-	return l.Session.KeepsConnection() || l.sequence.IsWanted() || l.AwaitsBindOfLongUnnamed()
+// continuesAfterTransaction reports whether the lease may go on when the present transaction is over.
+func (l *lease) continuesAfterTransaction() bool {
+	return l.Session.KeepsBackendBetweenTxns() || l.sequenceHold.IsActiveOrPending() || l.AwaitsBindOfLongUnnamed()
 }
 
-// giveBack ends the lease and returns the connection to the lane.
-func (f *Frontend) giveBack(condition pool.Condition) {
+// checkIn ends the lease and returns the connection to the lane.
+func (f *Frontend) checkIn(condition pool.Condition) {
 	b := f.lease.Backend
-	f.LogStep(b, "client returned its server connection")
-	if condition == pool.Clean && b.Listens() {
+	f.LogDebugStep(b, "client returned its server connection")
+	if condition == pool.Clean && b.Session.MayBeListening() {
 		condition = pool.Dirty
 	}
-	f.lease.BeforeCheckin()
+	f.lease.RecordEffectsBeforeCheckin()
 	f.endLease()
-	f.session.Names.Released(b.ID())
+	f.session.PreparedNames.Released(b.ID())
 	f.checkin.Backend = b
 	f.checkin.Condition = condition
 	f.checkin.ForLogin = f.startup != nil
@@ -117,8 +123,8 @@ func (f *Frontend) endLease() {
 	l := f.lease
 	f.lease = nil
 	l.Release()
-	if f.reset != nil && !f.reset.IsNeeded() {
+	if f.reset != nil && !f.reset.MustOutliveLease() {
 		f.reset = nil
 	}
-	f.sessions.spares.keepLease(l)
+	f.sessions.spares.putLease(l)
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/actors/lane"
-	"fencepost/internal/mono"
-	"fencepost/internal/queries"
+	"fencepost/internal/monotime"
+	"fencepost/internal/querystats"
 )
 
 // Recheck tells the sessions of a loop that the settings were reloaded.
@@ -23,13 +23,13 @@ type (
 		ConsoleOnly bool
 	}
 	// Linger lets sessions end with 57P01 in answer to a ping, from now on. One without Pings takes that back.
-	Linger struct{ Pings *PingRefusals }
+	Linger struct{ Pings *ShutdownPingRefusalPacer }
 	// MarkWork marks the sessions for which a Drain would wait now. Each loses its mark when that work is done. Nothing answers.
 	MarkWork struct{}
 	// DescribeWork asks what the sessions are doing. Reply has room for every loop's answer.
-	DescribeWork struct{ Reply chan<- Work }
+	DescribeWork struct{ Reply chan<- SessionActivitySummary }
 	// Hold keeps the new transactions of some clients back, from now on. It replaces an earlier one. Nothing answers.
-	Hold struct{ Clients HeldClients }
+	Hold struct{ Clients NewTransactionHoldScope }
 	// ReleaseHeld lets the requests run that HoldAfterLongTransaction has kept back so far. The Hold stays in force. Nothing answers.
 	ReleaseHeld struct{}
 	// Drain ends every session with 57P01 at its next transaction boundary.
@@ -45,8 +45,8 @@ type (
 	Reconnect struct {
 		Database string
 		// Pings is nil if the sessions are to be drained at once.
-		Pings    *PingRefusals
-		Deadline mono.Time
+		Pings    *ShutdownPingRefusalPacer
+		Deadline monotime.Time
 		Reply    chan<- struct{}
 	}
 	// Vacate has the clients that keep certain server connections between transactions make way for PAUSE or SWITCHOVER. Reply gets those
@@ -55,10 +55,10 @@ type (
 		// A Vacate replaces an earlier one with the same Subject.
 		Subject  string
 		Backends map[uint64]bool
-		Urgency  Urgency
+		Urgency  PinnedClientPauseAction
 		// IsInForce is called on the loops, and must not block.
 		IsInForce func() bool
-		Reply     chan<- []Keeper
+		Reply     chan<- []PinnedClient
 	}
 	// Suspend keeps back what clients send, or lets it go on. Consoles and logins are served. Reply: the number of sessions.
 	Suspend struct {
@@ -88,11 +88,11 @@ type (
 	// DescribeQueries asks them for the loop's counts by shape, with the time of what is not over yet.
 	DescribeQueries struct {
 		ByApplication bool
-		Reply         chan<- []queries.Row
+		Reply         chan<- []querystats.ReportRow
 	}
 	// ResetQueries has them forget these counts.
 	ResetQueries struct{ Reply chan<- struct{} }
-	// Crowded tells the admin actor of pools whose clients have waited for LongWait, or in vain; repeated while they do. Nothing answers it.
+	// Crowded tells the admin actor of pools whose clients have waited for LongWaitThreshold, or in vain; repeated while they do. Nothing answers it.
 	Crowded struct {
 		Longest map[lane.PoolKey]time.Duration
 	}
@@ -104,7 +104,7 @@ type (
 	}
 	holdersCounted struct {
 		round   uint64
-		counted census
+		counted holdersByPool
 	}
 	// explained returns a refusal to its frontend.
 	explained struct{ lane.Refused }

@@ -6,7 +6,7 @@ import (
 	"fencepost/actors/frontend/relay"
 )
 
-// This file connects a session with its channels. Package listen explains how they move between server connections.
+// This file connects a session with its LISTEN channels. Package listen explains how the channels move between server connections.
 
 // noteListen notes that the client's server connection may listen to new channels.
 func (f *Frontend) noteListen() {
@@ -16,33 +16,33 @@ func (f *Frontend) noteListen() {
 	f.listening.NoteListen()
 }
 
-// notifiedOnOwnConnection takes a notification that has come on the client's server connection.
-func (f *Frontend) notifiedOnOwnConnection(m []byte) {
-	f.listening.NotifiedHere(m)
-	f.endIfTooManyWait()
+// onBackendNotification handles a notification that has arrived on the client's own server connection.
+func (f *Frontend) onBackendNotification(m []byte) {
+	f.listening.OnBackendNotification(m)
+	f.endIfInboxOverflows()
 	f.resumeIfQueryIsOver()
 }
 
-func (f *Frontend) endIfTooManyWait() {
+func (f *Frontend) endIfInboxOverflows() {
 	if f.listening == nil {
 		return
 	}
-	if e := f.listening.Overflow(); e != nil {
-		f.drain(e, false)
+	if e := f.listening.CheckInboxOverflow(); e != nil {
+		f.endAfterTransaction(e, false)
 	}
 }
 
-// heardFromChannels takes a message from the actor that listens for all clients.
-func (f *Frontend) heardFromChannels(m any) {
+// onSharedListenerMessage handles a message from the actor that listens on behalf of all clients (package channels).
+func (f *Frontend) onSharedListenerMessage(m any) {
 	if f.listening == nil || f.phase == phase.Ended {
 		return
 	}
-	if e := f.listening.Heard(m); e != nil {
-		f.drain(e, f.ownQuery.isFor(relay.ChannelHandover))
+	if e := f.listening.HandleChannelsMessage(m); e != nil {
+		f.endAfterTransaction(e, f.ownQuery.hasPurpose(relay.ListenHandover))
 		return
 	}
 	f.deliverNotifications()
-	f.endIfTooManyWait()
+	f.endIfInboxOverflows()
 	f.resumeIfQueryIsOver()
 }
 
@@ -51,21 +51,21 @@ func (f *Frontend) deliverNotifications() {
 	if f.phase == phase.Ended {
 		return
 	}
-	f.listening.MakeReady()
+	f.listening.ConvertQueuedNotifications()
 	if f.phase == phase.Asking {
 		return
 	}
-	f.listening.SendReady()
-	hasNoTransaction := f.phase == phase.Idle || f.phase == phase.Waiting || f.isIdleOnConnection()
+	f.listening.SendWithheldReadyForQuery()
+	hasNoTransaction := f.phase == phase.Idle || f.phase == phase.Waiting || f.isIdleWithBackend()
 	if !hasNoTransaction {
 		return
 	}
-	f.listening.DropDoubtful(f.session.Changes != nil || f.lease != nil && f.lease.Unjudged.HasRun)
-	if e := f.listening.Deliver(); e != nil {
-		f.drain(e, false)
+	f.listening.DropDuplicateNotifications(f.session.UninspectedChanges != nil || f.lease != nil && f.lease.Unverified.HasRun)
+	if e := f.listening.DeliverNotifications(); e != nil {
+		f.endAfterTransaction(e, false)
 		return
 	}
-	if f.listening.IsOver() && f.phase == phase.Idle {
+	if f.listening.IsEmpty() && f.phase == phase.Idle {
 		f.listening = nil
 	}
 }

@@ -12,20 +12,20 @@ import (
 func (f *Frontend) activeData(p []byte) {
 	l := f.lease
 	// The server can refuse a COPY while the client is in the middle of a message, whose rest is no new request.
-	beginsRequestInHold := l.sequence != nil && l.sequence.IsHeld() && f.scanner.AtBoundary()
+	beginsRequestInHold := l.sequenceHold != nil && l.sequenceHold.IsHoldingIdleBackend() && f.scanner.AtBoundary()
 	switch {
-	case beginsRequestInHold && !l.sequence.Serves(p):
+	case beginsRequestInHold && !l.sequenceHold.TryServeOnHeldBackend(p):
 		f.Conn.Stash(p)
-		if !l.sequence.IsWanted() {
+		if !l.sequenceHold.IsActiveOrPending() {
 			f.stashPending = true
-			f.proceed()
+			f.advanceAfterAnswer()
 		}
-	case l.OnlyPrepares:
-		f.relayPreparing(p)
+	case l.IsPrepareOnlyStandby:
+		f.relayParseOnly(p)
 	case f.readFollowsUnsyncedParse(p):
 		f.Conn.Stash(p)
 		f.syncBeforeRead()
-	case l.HasForeignTempBuffers() && f.movesForTempBuffers(p):
+	case l.OtherClientFixedTempBuffers() && f.tryMoveForTempBuffers(p):
 	default:
 		f.Conn.Stash(f.relay(p))
 	}
@@ -36,14 +36,14 @@ func (f *Frontend) activeData(p []byte) {
 func (f *Frontend) relay(p []byte) (unsent []byte) {
 	l := f.lease
 	if f.isBetweenRequests() {
-		if l.standby != nil && !f.admitToStandby(p) {
+		if l.standbyRead != nil && !l.standbyRead.AdmitRequest(p) {
 			return p
 		}
 		// A new request begins. The journal keeps a copy, so that it can be repeated if the connection is lost.
-		l.Journal.Begin(&f.Route.Failover, l.InTransaction(), f.session.Changes != nil)
-		l.CountRequest()
+		l.Journal.BeginRequest(&f.Route.Failover, l.InTransaction(), f.session.UninspectedChanges != nil)
+		l.BeginRequestStats()
 	}
-	if !l.Server.Running() && f.loss == nil { // a replay keeps the time of the first attempt
+	if !l.Server.IsRunningStatement() && !f.failover.IsHandlingLoss() { // a replay keeps the time of the first attempt
 		f.requested = f.Now()
 		l.timeout.flushSent = false
 		if l.Server.Idle() {
@@ -51,32 +51,32 @@ func (f *Frontend) relay(p []byte) (unsent []byte) {
 		}
 	}
 	if !l.InTransaction() { // outside a transaction block, every request ends in a commit
-		l.Commits.NoteOutside(p)
+		l.CommitTracker.NoteSentOutsideTransaction(p)
 	}
 
 	pass := &f.sessions.pass
 	pass.Begin(&l.Lease, &f.scanner, p, f.takeFirstText())
-	pass.IsSecondRun = f.loss != nil
+	pass.IsRetryAfterLoss = f.failover.IsHandlingLoss()
 	e := pass.Run()
-	unsent = pass.Rest()
+	unsent = pass.RestOfChunk()
 	switch {
 	case e != nil:
 		f.fail(e)
 		return nil
-	case pass.Replacement != nil:
-		return f.relay(pass.Replacement)
-	case pass.SaidTerminate:
-		f.terminate()
+	case pass.ReplacementMessages != nil:
+		return f.relay(pass.ReplacementMessages)
+	case pass.SawTerminate:
+		f.onClientTerminate()
 		return nil
 	case l.BytesSent == 0 && len(unsent) > 0: // The lease has begun before its first message was whole, and must wait for the rest.
-	case l.Server.Outstanding() == 0 && f.phase == phase.Active: // a late CopyData may have been all that kept the lease
-		f.proceed()
+	case l.Server.PendingCount() == 0 && f.phase == phase.Active: // a late CopyData may have been all that kept the lease
+		f.advanceAfterAnswer()
 	}
 	return unsent
 }
 
 // takeFirstText returns, once, the text of the first message if that was read to choose a server.
-func (f *Frontend) takeFirstText() *request.Text {
+func (f *Frontend) takeFirstText() *request.AnalysedSQL {
 	if f.attempt == nil {
 		return nil
 	}
@@ -91,10 +91,10 @@ func (f *Frontend) relayStash() {
 	stashed := f.Conn.Stashed()
 	n := len(stashed)
 	if l.Backend.HasPrelude() {
-		n = len(l.Backend.PrecededRequest())
+		n = len(l.Backend.RequestAfterPrelude())
 	}
-	if l.OnlyPrepares {
-		n = standby.PreparingLen(f.Reader, stashed[:n])
+	if l.IsPrepareOnlyStandby {
+		n = standby.PrepareOnlyPrefixLen(f.Reader, stashed[:n])
 	}
 	unsent := f.relay(stashed[:n])
 	switch {

@@ -67,11 +67,11 @@ func TestSessionsStopWithTheirParent(t *testing.T) {
 			defer w.loggedIn(0).close()
 			_, ours := memconn.Pipe(1 << 10)
 			w.on(0, func() { // the seed decides whether this one begins before the stop
-				w.sessions[0].admit(&shared.Admit{Socket: try.Get(w.group.Socket(ours)), Startup: wire.Startup{Version: wire.Version30, User: "u"}})
+				w.sessions[0].admit(&shared.AcceptedClient{Socket: try.Get(w.group.Socket(ours)), Startup: wire.Startup{Version: wire.Version30, User: "u"}})
 				w.system.Root.Stop(w.parents[0])
 			})
 			time.Sleep(time.Second)
-			if n := w.deps.Clients.Load(); n != 0 {
+			if n := w.deps.ClientCount.Load(); n != 0 {
 				t.Errorf("seed %d: %d sessions outlive their parent", seed, n)
 			}
 		})
@@ -89,13 +89,13 @@ func TestSignatureLeavesWithTheNextMessage(t *testing.T) {
 			defer w.stop()
 			w.server.SetFaults(fakepg.Faults{LoginDelay: time.Second / 2})
 			st := *w.settings.Load()
-			st.Access = auth.NewAccess(auth.SCRAM, nil, nil, map[string]*auth.Secret{"u": try.Get(auth.ParseSecret("u", "secret"))})
+			st.Access = auth.NewClientPolicy(auth.SCRAM, nil, nil, map[string]*auth.Secret{"u": try.Get(auth.ParseSecret("u", "secret"))})
 			w.settings.Store(&st)
 			connect := func() *pgproto3.Frontend {
 				nc := try.Get(w.connect(0, 1<<12, wire.Startup{Version: wire.Version30, User: "u", Database: database}, nil))
 				return pgproto3.NewFrontend(nc, nc)
 			}
-			w.on(0, func() { w.sessions[0].logins.Welcome = make([]byte, 0, 1<<10) }) // as after an earlier login
+			w.on(0, func() { w.sessions[0].logins.WriteBuffer = make([]byte, 0, 1<<10) }) // as after an earlier login
 			f, talk := connect(), try.Get(scram.SHA256.NewClient("", "secret", "")).NewConversation()
 			step := func(b []byte) []byte { return []byte(try.Get(talk.Step(string(b)))) }
 			try.Get(f.Receive())

@@ -175,7 +175,7 @@ func (c *simClient) transaction() {
 	begin := c.tag()
 	c.send(&pgproto3.Query{String: "BEGIN; SELECT '" + begin + "'"})
 	a := c.read(1)
-	if c.w.mode == shared.Statement {
+	if c.w.mode == shared.StatementMode {
 		c.foreign(begin, a)
 		if !c.over && a.code() == "" {
 			c.read(1)
@@ -231,7 +231,7 @@ func (c *simClient) sleepAndCancel() {
 		for range 1 + c.r.IntN(2) {
 			c.cancelled = true
 			c.w.note(c.name, "cancel")
-			c.w.system.Root.Send(c.w.deps.Cancel, &cancelkey.CancelRequest{Key: c.key, Done: func() {}})
+			c.w.system.Root.Send(c.w.deps.CancelRegistry, &cancelkey.CancelRequest{Key: c.key, Done: func() {}})
 		}
 	}
 	c.verify(simRequest{rows: []string{tag}}, tag, c.read(1))
@@ -248,7 +248,7 @@ func (c *simClient) cancelAtOnce() {
 		tag := c.tag()
 		c.send(&pgproto3.Query{String: sel(tag)})
 		if c.r.IntN(2) == 0 {
-			c.w.system.Root.Send(c.w.deps.Cancel, &cancelkey.CancelRequest{Key: c.key, Done: func() {}})
+			c.w.system.Root.Send(c.w.deps.CancelRegistry, &cancelkey.CancelRequest{Key: c.key, Done: func() {}})
 		}
 		c.verify(simRequest{rows: []string{tag}}, tag, c.read(1))
 		if c.r.IntN(2) == 0 && !c.over {
@@ -259,7 +259,7 @@ func (c *simClient) cancelAtOnce() {
 
 // mark leaves something in the server session and looks whether somebody else did. Only session mode promises anything.
 func (c *simClient) mark() {
-	if c.w.mode != shared.Session {
+	if c.w.mode != shared.SessionMode {
 		return
 	}
 	c.send(&pgproto3.Query{String: "SHOW app.mark"})

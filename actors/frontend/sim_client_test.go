@@ -252,7 +252,7 @@ func (c *simClient) ended(err error) {
 // finished follows a FATAL error: nothing but the end may come.
 func (c *simClient) finished(e *pgproto3.ErrorResponse) {
 	c.over = true
-	if c.w.calm && (c.w.mode != shared.Statement || e.Code != "0A000") {
+	if c.w.calm && (c.w.mode != shared.StatementMode || e.Code != "0A000") {
 		c.problem("FATAL %s %s", e.Code, e.Message)
 	}
 	if !slices.Contains([]string{"57P01", "57P03", "08006", "08007", "58000", "53300", "0A000"}, e.Code) {
@@ -273,7 +273,7 @@ func (c *simClient) send(all ...pgproto3.FrontendMessage) {
 	defer c.killIdle()()
 	c.nc.SetWriteDeadline(time.Now().Add(c.patience()))
 	cut := c.r.IntN(6) == 0 && len(b) > 1
-	if c.w.idleDeaths || c.w.mode == shared.Statement && len(all) > 1 {
+	if c.w.idleDeaths || c.w.mode == shared.StatementMode && len(all) > 1 {
 		cut = false // a server may die while it waits for the rest; a Sync cut off its COPY makes a session of statements
 	}
 	if cut {
@@ -369,7 +369,7 @@ func (c *simClient) excused(code string) bool {
 	case "53300", "57P03", "08006":
 		return !c.w.calm // no server connection in time
 	case "57P01", "08007":
-		return !c.w.calm && c.w.failover.Enabled && c.w.mode != shared.Session
+		return !c.w.calm && c.w.failover.Enabled && c.w.mode != shared.SessionMode
 	}
 	return false
 }

@@ -22,7 +22,7 @@ func scenario(t *testing.T, seed uint64, size int, f func(w *world)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(seed)
-		w.calm, w.idleDeaths, w.busy, w.mode, w.plain = true, false, false, shared.Transaction, size
+		w.calm, w.idleDeaths, w.busy, w.mode, w.plain = true, false, false, shared.TransactionMode, size
 		w.failover.Enabled = false // a replay would hide the race
 		w.start(t)
 		w.calm = false // the scenario says itself what may go wrong
@@ -76,7 +76,9 @@ func TestCancelOfAFinishedQueryHitsNobody(t *testing.T) {
 			var both sync.WaitGroup
 			both.Go(func() {
 				a.cancelled = true
-				w.later(int(seed%16), func() { w.system.Root.Send(w.deps.Cancel, &cancelkey.CancelRequest{Key: a.key, Done: func() {}}) })
+				w.later(int(seed%16), func() {
+					w.system.Root.Send(w.deps.CancelRegistry, &cancelkey.CancelRequest{Key: a.key, Done: func() {}})
+				})
 			})
 			both.Go(func() {
 				time.Sleep(time.Nanosecond)
@@ -125,7 +127,7 @@ func TestCancelInTheQueue(t *testing.T) {
 			a.cancelled = true
 			first := a.tag()
 			a.send(&pgproto3.Query{String: sel(first)})
-			w.system.Root.Send(w.deps.Cancel, &cancelkey.CancelRequest{Key: a.key, Done: func() {}})
+			w.system.Root.Send(w.deps.CancelRegistry, &cancelkey.CancelRequest{Key: a.key, Done: func() {}})
 			if !a.verify(simRequest{rows: []string{first}}, first, a.read(1)) {
 				canceled++
 			}

@@ -13,7 +13,7 @@ import (
 
 // The sessions before and after the one that panics are visited, and only that one ends.
 func TestPanicInALoopOverSessions(t *testing.T) {
-	play(t, "middle", 0, shared.Transaction, func(l *lost) {
+	play(t, "middle", 0, shared.TransactionMode, func(l *lost) {
 		failing, last := l.loggedIn(1), l.loggedIn(2)
 		defer failing.close()
 		defer last.close()
@@ -37,19 +37,19 @@ func TestPanicInALoopOverSessions(t *testing.T) {
 // A client whose Recovery fails is told of the loss, whether it has another connection by then or not, and keeps its session.
 func TestRecoveryThatFails(t *testing.T) {
 	for _, during := range []phase.Phase{phase.Waiting, phase.Asking} {
-		play(t, during.String(), 0, shared.Transaction, func(l *lost) {
+		play(t, during.String(), 0, shared.TransactionMode, func(l *lost) {
 			l.on(0, func() {
-				l.f.Route.Failover = replay.Policy{Enabled: true, MaxReconnect: 10 * time.Second, MaxBytes: 1 << 10}
+				l.f.Route.Failover = replay.FailoverPolicy{Enabled: true, MaxReconnect: 10 * time.Second, MaxBytes: 1 << 10}
 			})
 			l.slow(fakepg.Faults{Slow: 1000, SlowBy: time.Second / 10, LoginDelay: time.Second / 10})
 			l.write(query("SELECT n FROM t"))
-			isUnanswered := func(f *Frontend) bool { return f.phase == phase.Active && f.lease.Server.Running() }
+			isUnanswered := func(f *Frontend) bool { return f.phase == phase.Active && f.lease.Server.IsRunningStatement() }
 			l.when("the read is unanswered", isUnanswered, func() {
 				l.f.loseConnection(whyLost)
 				l.f.endTurn()
 			})
-			isRecovering := func(f *Frontend) bool { return f.loss.is(recovering) && f.phase == during }
-			l.when("it recovers", isRecovering, func() { l.system.Root.Stop(l.f.loss.recovery) })
+			isRecovering := func(f *Frontend) bool { return f.failover.IsRecovering() && f.phase == during }
+			l.when("it recovers", isRecovering, func() { l.system.Root.Stop(l.f.failover.RecoveryPID()) })
 			if a := l.c.read(1); len(a.errors) != 1 || a.errors[0].Code != "08007" || a.fatal != nil {
 				l.problem("told %+v, then %+v", a.errors, a.fatal)
 			}

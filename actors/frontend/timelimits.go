@@ -29,7 +29,7 @@ type queryTimeout struct {
 
 // watchLimits checks all sessions, and does so again and again while the settings have any TimeLimits.
 func (s *Sessions) watchLimits() {
-	if !s.Deps.Settings.Load().TimeLimits {
+	if !s.Deps.Settings.Load().HasTimeLimits {
 		s.Loop.StopTimer(&s.limits)
 		return
 	}
@@ -58,7 +58,7 @@ func (f *Frontend) enforceLimits() {
 		return
 	}
 	took := now.Sub(f.requested)
-	inTransactionWithoutServer := f.phase == phase.Doomed || f.phase == phase.Idle && f.opening != nil
+	inTransactionWithoutServer := f.phase == phase.TransactionLost || f.phase == phase.Idle && f.opening != nil
 	switch {
 	case inTransactionWithoutServer && exceeds(took, limits.IdleTransaction):
 		f.fail(pgerr.IdleTransactionTimeout())
@@ -79,7 +79,7 @@ func (f *Frontend) enforceLimits() {
 func (f *Frontend) limitWait(took time.Duration) {
 	switch {
 	case exceeds(took, f.Route.Query):
-		f.takeBack(waitedInVain(f.Route))
+		f.abandonCheckout(waitedInVain(f.Route))
 	case exceeds(took, f.Route.Notify) && !f.toldOfWait:
 		f.toldOfWait = true
 		f.Conn.Write(wire.AppendNotice(nil, pgerr.Queued()))
@@ -105,13 +105,13 @@ func (f *Frontend) limitLease(took time.Duration) {
 	case isActive && server.Idle():
 	case isActive && exceeds(f.Now().Sub(f.txBegan), limits.Transaction):
 		f.kill(pgerr.TransactionTimeLimit())
-	case isActive && server.Answered() && f.scanner.AtBoundary():
+	case isActive && server.AllAnswered() && f.scanner.AtBoundary():
 		if exceeds(took, limits.IdleTransaction) {
 			f.kill(pgerr.IdleTransactionTimeout())
 		}
-	case isActive && f.isSilentForTooLong():
+	case isActive && f.hasStalledMidRequest():
 		f.kill(pgerr.IdleTransactionTimeout())
-	case isActive && server.Answered(): // The server skips the message that is arriving.
+	case isActive && server.AllAnswered(): // The server skips the message that is arriving.
 	case stopsInParse && !f.lease.InTransaction() && exceeds(took, limits.Idle):
 		f.kill(pgerr.ClientIdleTimeout())
 	case exceeds(took, limits.Query):
@@ -124,20 +124,20 @@ func (f *Frontend) limitLease(took time.Duration) {
 func (f *Frontend) queryTimedOut(took time.Duration) {
 	timeout := &f.lease.timeout
 	switch {
-	case f.loss.is(recovering) && f.ownQuery.isFor(relay.ForReplay):
-		f.refuse(pgerr.QueryTimeout())
+	case f.failover.IsRecovering() && f.ownQuery.hasPurpose(relay.ForReplay):
+		f.refuseRequest(pgerr.QueryTimeout())
 	case f.serverMayKeepAnswersBack() && !timeout.flushSent:
 		timeout.flushSent = true
-		f.lease.Backend.Write(flush)
+		f.lease.Backend.Write(flushMessage)
 	case f.Deps.Settings.Load().LikePgBouncer:
 		f.kill(pgerr.QueryNotCanceled().WithHint("The request took longer than query_timeout and is being cancelled."))
 	case took > f.Route.Query+cancelEffect:
 		f.kill(pgerr.QueryNotCanceled())
 	case f.phase == phase.Active && !timeout.hasCancelled && !timeout.cancelIsUnderWay:
 		timeout.hasCancelled = true
-		f.About(f.Deps.Log.Info()).Dur("query_timeout", f.Route.Query).Msg("statement cancelled: it took longer than query_timeout")
+		f.AddLogFields(f.Deps.Log.Info()).Dur("query_timeout", f.Route.Query).Msg("statement cancelled: it took longer than query_timeout")
 		f.NoteError(pgerr.QueryNotCanceled().WithHint("Statements were cancelled because they took longer than query_timeout. SHOW QUERIES lists them."))
-		f.interrupt()
+		f.cancelForQueryTimeout()
 	}
 }
 

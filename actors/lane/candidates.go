@@ -84,12 +84,12 @@ func (l *Lane) oldestWrite() (since time.Time) {
 	}
 	hp.entries(func(e *entry) {
 		if e.fence != nil && e.fence.co != nil {
-			earlier(e.fence.co.Enqueued.Time())
+			earlier(e.fence.co.Enqueued.ToTime())
 		}
 	})
 	for _, w := range hp.machine.Waiters() {
 		if w.Owner.(*Checkout).Target == ReadWrite {
-			earlier(w.Enqueued.Time())
+			earlier(w.Enqueued.ToTime())
 		}
 	}
 	for _, a := range l.logins.pending {

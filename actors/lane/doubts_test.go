@@ -43,7 +43,7 @@ func TestHoldersWaitBehindAStandstill(t *testing.T) {
 		send := func(b *backend.Backend, want bool) {
 			t.Helper()
 			r.on(0, func() {
-				b.Conversation().Sent(wire.MsgQuery)
+				b.Conversation().NoteSent(wire.MsgQuery)
 				if b.Write(query) != want {
 					t.Errorf("sent to %s: %t", b.Host(), !want)
 				}

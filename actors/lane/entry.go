@@ -11,15 +11,15 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/lane/pool"
-	"fencepost/actors/lane/quick"
+	"fencepost/actors/lane/priority"
 	"fencepost/actors/shard"
-	"fencepost/actors/strategy"
 	"fencepost/internal/auth"
 	"fencepost/internal/cacheline"
 	"fencepost/internal/eventloop"
-	"fencepost/internal/mono"
+	"fencepost/internal/monotime"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/role"
+	"fencepost/internal/supervision"
 )
 
 // entry is a lane's record of a backend. It is the Owner of the backend and of the pool machine's slot. Its state follows its
@@ -44,8 +44,8 @@ type entry struct {
 	proven provenUnder    // see isStillProven
 	clean  backend.Clean  // sent when the machine has it cleaned, as its last holder wanted it
 
-	run       *quick.Run // its present use, while the pool is congested
-	lentUntil mono.Time  // until when it serves quick clients first
+	run       *priority.TransactionRun // its present use, while the pool is congested
+	lentUntil monotime.Time            // until when it serves quick clients first
 
 	resolvedMeanwhile []*Resolved // changes in DNS during its login, when its address was not known yet
 
@@ -153,8 +153,8 @@ func (e *entry) target() backend.Target {
 	hp, l := e.hp, e.hp.lane
 	target := backend.Target{Host: hp.host, Database: l.spec.DBName, User: l.key.ServerUser, Source: l.spec.Source, Timeout: l.spec.Dial, Tune: l.spec.Tune,
 		TLS: l.spec.TLS, Name: l.spec.Shard.NameOf(hp.host), Hosts: l.spec.Hosts, Params: l.spec.Params, Connect: l.spec.Connect, Catalog: l.spec.Catalog,
-		SamplesFunctions: l.spec.SamplesFunctions, Refusals: &l.spec.Shard.Refusals, Need: hp.need(),
-		PresentSource: e.presentSource()}
+		SamplesFunctions: l.spec.SamplesFunctions, Refusals: &l.spec.Shard.Refusals, Need: hp.loginPurpose(),
+		PresentSource: e.currentPasswordSource()}
 	if e.wantedKeepalives {
 		target.Keepalives = &l.keepalives
 	}
@@ -162,7 +162,7 @@ func (e *entry) target() backend.Target {
 		target.Identify, target.Lost, target.Doubt = !l.key.Physical(), l.unsettled.lossRaiser(e), l.unsettled.hintRaiser(e)
 		target.StoodStill = func(writes bool) bool { return e.shard.Current().Holds(writes) }
 		target.Synchronous = func() bool { return e.shard.Synchronous.Load() }
-		target.Use = e.use
+		target.Use = e.reportUseToShard
 		if l.key.Replication == nil { // replication commands are not SQL, and their answers may have no end
 			target.HostState = e.hostState
 		}
@@ -171,7 +171,7 @@ func (e *entry) target() backend.Target {
 }
 
 // hostState is what the shard knows of the backend's host while that is not elected.
-func (e *entry) hostState() backend.HostState {
+func (e *entry) hostState() backend.UnelectedHostState {
 	view := e.shard.View()
 	switch {
 	case view.Reader == e.hp.host:
@@ -185,7 +185,7 @@ func (e *entry) hostState() backend.HostState {
 // dial spawns a backend, which logs in to the host.
 func (hp *hostPool) dial(s *pool.Slot) {
 	l := hp.lane
-	e := cacheline.New(entry{hp: hp, shard: l.spec.Shard, slot: s, dialled: l.loop.Now(), wantedKeepalives: hp.wantsKeepalives()})
+	e := cacheline.NewPadded(entry{hp: hp, shard: l.spec.Shard, slot: s, dialled: l.loop.Now(), wantedKeepalives: hp.wantsKeepalives()})
 	id := l.deps.NextID()
 	l.stats.Dials++
 	hp.reportLogins()
@@ -193,7 +193,7 @@ func (hp *hostPool) dial(s *pool.Slot) {
 	pid, err := l.spawner.SpawnNamed(l.ctx, fmt.Sprintf("b%d", id), func(mb *eventloop.Mailbox) actor.Actor {
 		e.b = backend.New(id, l.deps.Backend, l.loop, mb, l.self, e, e.target())
 		e.lease.msg.Backend = e.b
-		return strategy.Guarded(e.b)
+		return supervision.WithPanicHandling(e.b)
 	})
 	if err != nil {
 		l.deps.Log.Error().Err(err).Str("pool", l.name()).Msg("cannot start the actor of a server connection")
@@ -219,7 +219,7 @@ func (e *entry) opened() {
 	e.state = fresh // nothing between this and the report may fail: stop relies on it
 	l.reportTo(e.shard, connected)
 	hp.refusal, hp.rejected = nil, false
-	hp.seat.LoggedIn(time.Since(e.dialled)) // A busy loop's clock may not have moved since.
+	hp.seat.NoteLoginSucceeded(time.Since(e.dialled)) // A busy loop's clock may not have moved since.
 	if l.shares {
 		hp.sibling.of.logins.Add(1)
 	}
@@ -282,7 +282,7 @@ func (l *Lane) lost(m *backend.Lost) {
 // gone takes a backend out of the books; the checkout that was waiting for its fence goes on waiting.
 func (e *entry) gone() {
 	if e.outside {
-		e.hp.forgetOutside(e)
+		e.hp.forgetDetached(e)
 		return
 	}
 	l := e.hp.lane
@@ -291,7 +291,7 @@ func (e *entry) gone() {
 		co = e.endFence().co
 		l.stats.Fences[FenceFailed]++
 	}
-	e.endRun(false)
+	e.endPriorityRun(false)
 	e.hp.step(pool.Lost{Slot: e.slot})
 	if co != nil {
 		l.requeue(co)
@@ -310,7 +310,7 @@ func (e *entry) stopActor() {
 func (l *Lane) terminated(who *actor.PID) {
 	var e *entry
 	for _, hp := range l.hostPools {
-		hp.connections(func(x *entry) {
+		hp.forEachConnection(func(x *entry) {
 			if x.pid != nil && x.pid.Equal(who) {
 				e = x
 			}
@@ -335,7 +335,7 @@ var errBackendFailed = errors.New("internal error: the handler of the connection
 func (e *entry) dialFailed(m *backend.DialFailed) {
 	l, hp := e.hp.lane, e.hp
 	if auth.IsPasswordWithheld(m.Cause) {
-		e.passwordWithheld()
+		e.onPasswordWithheld()
 		return
 	}
 	if !m.Aborted {
@@ -345,10 +345,10 @@ func (e *entry) dialFailed(m *backend.DialFailed) {
 			e.log(l.deps.Log.Info()).Str("reason", m.Err.Message).Msg("server connection closed")
 		}
 		l.reportDialFailed(e, m)
-		if !e.slot.IsExtra() {
+		if !e.slot.IsQuickConn() {
 			hp.refusal, hp.rejected = m.Err, m.Rejected
 		}
-		hp.quickPool().extras.noteFailedLogin(l.now(), !e.slot.IsExtra() && pgerr.OutOfResources(m.Err.Code))
+		hp.quickPool().budget.noteFailedLogin(l.now(), !e.slot.IsQuickConn() && pgerr.OutOfResources(m.Err.Code))
 	}
 	answer := hp.answer(m)
 	if e.noteFailedLogin(m.Cause) {

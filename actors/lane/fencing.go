@@ -74,7 +74,7 @@ func (e *entry) isStillProven() bool {
 // ask fences a backend for the checkout that is to get it.
 func (e *entry) ask(co *Checkout, check *backend.Fence, brief bool) {
 	now := e.hp.lane.loop.Now()
-	f := &fence{began: now, deadline: co.Deadline.Time(), closeAt: now.Add(grant.Limit), co: co, check: check, brief: brief}
+	f := &fence{began: now, deadline: co.Deadline.ToTime(), closeAt: now.Add(grant.Limit), co: co, check: check, brief: brief}
 	if co.Deadline == 0 {
 		f.deadline = f.closeAt
 	} else if f.deadline.After(f.closeAt) {
@@ -105,7 +105,7 @@ func (l *Lane) fenced(m *backend.Fenced) {
 	}
 	f := e.endFence()
 	if f.check != nil {
-		e.checked(f.co, m.Err)
+		e.onServerCheckResult(f.co, m.Err)
 		return
 	}
 	if m.Err != nil {
@@ -170,7 +170,7 @@ func verdict(p *backend.Proof) FenceVerdict {
 // putBack takes a backend back that was fenced for a checkout that has left, or that has to wait on.
 func (e *entry) putBack(co *Checkout) {
 	l := e.hp.lane
-	e.endRun(false)
+	e.endPriorityRun(false)
 	e.rests()
 	e.hp.run(e.hp.machine.Checkin(l.now(), e.slot, pool.Clean))
 	if co != nil {

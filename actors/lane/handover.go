@@ -10,9 +10,9 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
-	"fencepost/actors/strategy"
 	"fencepost/internal/eventloop"
-	"fencepost/internal/mono"
+	"fencepost/internal/monotime"
+	"fencepost/internal/supervision"
 )
 
 // parcel is a connection on its way to a sibling, with its permit. The shard goes on counting it. It lies in an
@@ -37,7 +37,7 @@ type orders struct {
 func (s *sibling) giveIdle(to *sibling) bool {
 	var idle *entry
 	s.hp.entries(func(e *entry) {
-		isFree := e.State() == pool.Idle && !e.slot.IsExtra()
+		isFree := e.State() == pool.Idle && !e.slot.IsQuickConn()
 		isLatest := idle == nil || e.slot.Since() > idle.slot.Since()
 		if isFree && isLatest && e.b.Resting() {
 			idle = e
@@ -49,7 +49,7 @@ func (s *sibling) giveIdle(to *sibling) bool {
 // yields hands over a connection that the machine has granted to co, if that is another loop's turn; co keeps its own. A connection
 // serves one client between two moves.
 func (s *sibling) yields(e *entry, co *Checkout) bool {
-	if e.arrived || s.hp.machine.Free() > 0 {
+	if e.arrived || s.hp.machine.IdleRegularConnCount() > 0 {
 		e.arrived = false
 		return false
 	}
@@ -77,7 +77,7 @@ func (s *sibling) give(e *entry, to *sibling) bool {
 		entry: entry{shard: e.shard, b: packed.Backend, state: e.state, proof: e.known(), counted: e.counted, served: e.served, arrived: true,
 			wantedKeepalives: e.wantedKeepalives}}
 	s.own(p, -1)
-	effects := hp.machine.Step(mono.Of(now), pool.Left{Slot: e.slot})
+	effects := hp.machine.Step(monotime.FromTime(now), pool.Left{Slot: e.slot})
 	e.slot.Owner = nil
 	l.ctx.Poison(e.pid) // Stop would overtake a late Cancel, whose sender waits for the answer
 	if to.put(p) {
@@ -91,7 +91,7 @@ func (s *sibling) give(e *entry, to *sibling) bool {
 
 // own books a parcel's connection to the host pool if n is 1, and away from it if n is -1.
 func (s *sibling) own(p *parcel, n int) {
-	if p.slot.IsExtra() {
+	if p.slot.IsQuickConn() {
 		s.hp.extraPermits += n
 	} else {
 		s.hp.permits += n
@@ -183,7 +183,7 @@ func (s *sibling) unpack(p *parcel, clock *eventloop.Clock) bool {
 	l.arrivals++ // the connection's last actor here may still be ending
 	pid, err := l.spawner.SpawnNamed(l.ctx, "b"+strconv.FormatUint(e.b.ID(), 10)+"-"+strconv.FormatUint(l.arrivals, 10), func(mb *eventloop.Mailbox) actor.Actor {
 		home.Mailbox = mb
-		return strategy.Guarded(e.b)
+		return supervision.WithPanicHandling(e.b)
 	})
 	if err == nil {
 		e.pid, err = pid, p.Open(home)
@@ -209,8 +209,8 @@ func (s *sibling) discard(p *parcel) {
 	l, e := s.hp.lane, &p.entry
 	p.Close(l.loop)
 	s.own(p, 1)
-	if p.slot.IsExtra() {
-		s.hp.returnExtra()
+	if p.slot.IsQuickConn() {
+		s.hp.releaseQuickPermit()
 	} else {
 		s.hp.returnPermit()
 	}

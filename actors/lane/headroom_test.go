@@ -163,7 +163,7 @@ func TestMemberRetainsItsHeadroom(t *testing.T) {
 		r.spec.Size = 20
 		budgets := r.deps.Budgets
 		wantLoad := func(what string, demand, held int) {
-			if load := budgets.Loads()[onlyHost]; load.Demand != demand || load.Held != held {
+			if load := budgets.LoadByHost()[onlyHost]; load.Demand != demand || load.Held != held {
 				r.t.Errorf("%s: %+v, want a demand of %d and %d held", what, load, demand, held)
 			}
 		}
@@ -188,7 +188,7 @@ func TestMemberRetainsItsHeadroom(t *testing.T) {
 			give()
 		}
 		r.sleep(time.Second)
-		if held := budgets.Loads()[onlyHost].Held; held > 6 || r.server.Open() > 6 {
+		if held := budgets.LoadByHost()[onlyHost].Held; held > 6 || r.server.Open() > 6 {
 			r.t.Errorf("after the lock, the member claims %d places and has %d connections", held, r.server.Open())
 		}
 	})

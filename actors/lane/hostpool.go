@@ -8,9 +8,9 @@ import (
 	"fencepost/actors/lane/permits"
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/cacheline"
-	"fencepost/internal/mono"
+	"fencepost/internal/connreserve"
+	"fencepost/internal/monotime"
 	"fencepost/internal/pgerr"
-	"fencepost/internal/room"
 )
 
 // hostPool is a lane's part on one host: its backends there, and who waits for one of them. Host pools are made when a host
@@ -20,34 +20,34 @@ type hostPool struct {
 	lane    *Lane
 	host    string
 	machine *pool.Machine
-	seat    *permits.Seat // nil without a host
-	whole   *wholePool    // likewise
-	sibling *sibling      // nil unless the lane shares
+	seat    *permits.LaneAccount // nil without a host
+	whole   *wholePool           // likewise
+	sibling *sibling             // nil unless the lane shares
 
-	permits     int           // that it holds
-	waitsWith   permits.Want  // what its seat is known to wait with; zero makes it ask the ledger again
-	hungrySince mono.Time     // from when it has waited for a permit; 0 if it does not
-	pace        time.Duration // how long its slower leases have lately lasted
+	permits     int                   // that it holds
+	waitsWith   permits.PermitRequest // what its seat is known to wait with; zero makes it ask the ledger again
+	hungrySince monotime.Time         // from when it has waited for a permit; 0 if it does not
+	pace        time.Duration         // how long its slower leases have lately lasted
 
-	asked    bool          // backends that come to rest may have to be closed, see rests
-	writers  bool          // its host is elected, or was, and what may write there was not superseded since
-	unfit    string        // why the last backend that was to be granted was not; "" after one was
-	refusal  *pgerr.Error  // why the last login failed; nil after a success
-	rejected bool          // … and that is what the server said
-	reported backend.Proof // what a fence showed that the shard was told of last
-	warm     int           // backends wanted even without waiters
-	claims   []*room.Claim // wait for a connection that comes to rest (room.go)
+	asked    bool                       // backends that come to rest may have to be closed, see rests
+	writers  bool                       // its host is elected, or was, and what may write there was not superseded since
+	unfit    string                     // why the last backend that was to be granted was not; "" after one was
+	refusal  *pgerr.Error               // why the last login failed; nil after a success
+	rejected bool                       // … and that is what the server said
+	reported backend.Proof              // what a fence showed that the shard was told of last
+	warm     int                        // backends wanted even without waiters
+	claims   []*connreserve.SlotRequest // wait for a connection that comes to rest (closeidleforreserve.go)
 	effects  []pool.Effect
 	running  bool
 
-	overtaking   *overtaking // nil unless the pool is congested
-	pings        pings
-	extraPermits int  // see extras.go
+	overtaking   *priorityScheduler // nil unless the pool is congested
+	pings        queuedPings
+	extraPermits int  // see quickconns.go
 	awaitsExtra  bool // the ledger may offer it a permit for an extra connection
 
 	checkWasLate time.Time // when a checkout last stopped waiting for server_check_query
-	diversions   diversions
-	outside      []*entry // connections that have left the pool and are still open (outside.go)
+	diversions   routedReadState
+	outside      []*entry // connections that have left the pool and are still open (abandonedrequestconns.go)
 }
 
 func newHostPool(l *Lane, host string) *hostPool {
@@ -90,10 +90,10 @@ func (l *Lane) hostPool(host string) *hostPool {
 	hp := newHostPool(l, host)
 	l.hostPools = append(l.hostPools, hp) // first, so that the lane can end it if a later step panics
 	if l.shares {
-		hp.sibling = cacheline.New(sibling{hp: hp, lane: l.self})
+		hp.sibling = cacheline.NewPadded(sibling{hp: hp, lane: l.self})
 	}
 	hp.whole = l.deps.Budgets.join(hp)
-	hp.seat = l.deps.Budgets.Join(l.key.On(host), l.spec.permitSettings(), hp)
+	hp.seat = l.deps.Budgets.OpenLaneAccount(l.key.On(host), l.spec.permitSettings(), hp)
 	eachSibling(l, (*sibling).look)
 	hp.adoptControls()
 	return hp
@@ -156,7 +156,7 @@ func (hp *hostPool) execute(e pool.Effect) {
 		hp.dial(e.Slot)
 	case pool.Scrub:
 		e := e.Slot.Owner.(*entry)
-		e.clean.Reset, e.clean.Shared, e.clean.Limit = l.spec.ResetQuery, l.spec.ResetAlways, cleanLimit
+		e.clean.ResetQuery, e.clean.ResetAlways, e.clean.CancelTimeout = l.spec.ResetQuery, l.spec.ResetAlways, cleanLimit
 		l.root.Send(e.pid, &e.clean)
 	case pool.Close:
 		l.root.Send(e.Slot.Owner.(*entry).pid, &backend.Close{Why: e.Why.String(), Goodbye: e.Why != pool.WhyBroken})
@@ -165,7 +165,7 @@ func (hp *hostPool) execute(e pool.Effect) {
 	case pool.ReturnPermit:
 		hp.returnPermit()
 	case pool.ReturnExtra:
-		hp.returnExtra()
+		hp.releaseQuickPermit()
 	case pool.Bug:
 		l.deps.Log.Error().Str("pool", l.name()).Str("host", hp.host).Msg("internal error: the pool was told of an impossible event")
 	}
@@ -206,7 +206,7 @@ func (hp *hostPool) opened() int {
 
 // cut closes all connections, leased ones too: their server has fallen silent.
 func (hp *hostPool) cut() {
-	hp.connections(func(e *entry) {
+	hp.forEachConnection(func(e *entry) {
 		if e.pid != nil {
 			hp.lane.root.Send(e.pid, &backend.Close{Why: hp.host + " has been silent for too long", Silent: true})
 		}
@@ -215,9 +215,9 @@ func (hp *hostPool) cut() {
 
 // proceed lets those go on who were held back after a standstill, and need not be any more.
 func (hp *hostPool) proceed() {
-	hp.connections(func(e *entry) {
+	hp.forEachConnection(func(e *entry) {
 		if !e.closeStranded() && e.lease.kind != superseded {
-			e.b.Proceed()
+			e.b.ResumeHeldTraffic()
 		}
 	})
 }
@@ -233,7 +233,7 @@ func (hp *hostPool) setWarm() {
 	if (hp.host != "" && hp.host == v.WarmHost() || l.spares.at(hp)) && l.vacated.IsZero() {
 		n = max(n, v.Warm)
 	}
-	if hp.looksForPrimary() || !hp.diversions.wanted.IsZero() {
+	if hp.looksForPrimary() || !hp.diversions.keepWarmUntil.IsZero() {
 		n = max(n, 1)
 	}
 	if n != hp.warm {
@@ -263,7 +263,7 @@ func (l *Lane) dropHostPools() {
 	keep := l.hostPools[:0]
 	for _, hp := range l.hostPools {
 		isWanted := hp == l.write || hp.host == l.view.Reader || slices.Contains(l.view.Standbys, hp.host)
-		isInUse := hp.warm > 0 || hp.size() > 0 || hp.machine.Waiting() > 0
+		isInUse := hp.warm > 0 || hp.connectionCount() > 0 || hp.machine.Waiting() > 0
 		if isWanted || isInUse {
 			keep = append(keep, hp)
 		} else {
@@ -281,6 +281,6 @@ func (hp *hostPool) drop() {
 	if l.shares {
 		hp.sibling.leave()
 	}
-	hp.seat.Leave()
+	hp.seat.Close()
 	l.deps.Budgets.leave(hp)
 }

@@ -12,7 +12,7 @@ import (
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
 	"fencepost/internal/pgerr"
-	"fencepost/internal/side"
+	"fencepost/internal/sideconn"
 )
 
 // What an operator does to a lane: PAUSE and its kin, a reload, the end.
@@ -34,7 +34,7 @@ func (l *Lane) control(v Verb) {
 			if l.key.Listens { // it is not paused
 				hp.step(pool.Reconnect{})
 			}
-			hp.connections(func(e *entry) {
+			hp.forEachConnection(func(e *entry) {
 				if e.State() == pool.Cleaning {
 					l.root.Send(e.pid, backend.Hurry{})
 				}
@@ -45,7 +45,7 @@ func (l *Lane) control(v Verb) {
 	l.all(func(hp *hostPool) {
 		hp.step(ev)
 		if v == Reconnect { // what kept us from logging in may have been mended: find out now
-			hp.retryLogins()
+			hp.clearLoginFailures()
 			hp.closeFast()
 		}
 	})
@@ -60,7 +60,7 @@ func (l *Lane) reload(spec *PoolSpec) {
 	for _, hp := range l.hostPools {
 		hp.seat.Configure(spec.permitSettings())
 		hp.step(pool.Configure{Config: l.limits(hp.host)})
-		hp.retryLogins() // the credentials may be others
+		hp.clearLoginFailures() // the credentials may be others
 	}
 	l.yieldPermit()
 	if old.opensLike(spec) {
@@ -72,8 +72,8 @@ func (l *Lane) reload(spec *PoolSpec) {
 		hp.step(pool.Reconnect{})
 		switch {
 		case old.Shard == spec.Shard:
-		case old.Shard.Knowledge().SharesServer(spec.Shard.Knowledge()):
-			hp.connections(func(e *entry) { e.changeShard(old.Shard) })
+		case old.Shard.SharedRecord().IsSameCluster(spec.Shard.SharedRecord()):
+			hp.forEachConnection(func(e *entry) { e.changeShard(old.Shard) })
 		default:
 			hp.leaveShard(old.Shard, "the database is on another shard now")
 		}
@@ -104,9 +104,9 @@ func (e *entry) changeShard(old *shard.Shard) {
 		return // Only the old shard can end a doubt that was raised there.
 	}
 	e.shard = l.spec.Shard
-	if e.b.InUse() {
-		old.Unuse()
-		e.use(true)
+	if e.b.IsReportedBusyToShard() {
+		old.EndKeepAwake()
+		e.reportUseToShard(true)
 	}
 	e.counted = l.loop.Now()
 	l.reportTo(old, &shard.HostLost{Host: e.hp.host, Backend: e.b.ID(), Expected: true, Opened: e.b.OpenedAt(), At: e.counted})
@@ -119,7 +119,7 @@ func (hp *hostPool) leaveShard(s *shard.Shard, why string) {
 		return
 	}
 	hp.writers = false
-	hp.closeWritersOutside()
+	hp.closeDetachedWriters()
 	hp.entries(func(e *entry) {
 		if e.writing() {
 			e.supersede(why)
@@ -162,7 +162,7 @@ func (e *entry) hasLostAddress(m *Resolved) bool {
 
 // drops reports whether the name of host has lost the address remote.
 func (m *Resolved) drops(host string, remote netip.AddrPort) bool {
-	name, _, _ := side.SplitHost(host)
+	name, _, _ := sideconn.SplitHostPort(host)
 	return name == m.Name && remote.IsValid() && !slices.Contains(m.Addrs, remote.Addr().Unmap())
 }
 
@@ -198,7 +198,7 @@ func (l *Lane) stop() {
 	}
 	l.all(func(hp *hostPool) {
 		hp.machine.Shut()
-		hp.connections(func(e *entry) {
+		hp.forEachConnection(func(e *entry) {
 			if e.state.open() && !l.unsettled.lossRaised(e) { // nothing more is heard of it
 				l.reportTo(e.shard, &shard.HostLost{Host: hp.host, Backend: e.b.ID(), Expected: true, Opened: e.b.OpenedAt(), At: l.loop.Now()})
 			}
@@ -214,18 +214,18 @@ func (l *Lane) stop() {
 			hp.returnPermit()
 		}
 		for hp.extraPermits > 0 {
-			hp.returnExtra()
+			hp.releaseQuickPermit()
 		}
 		for len(hp.outside) > 0 {
-			hp.forgetOutside(hp.outside[0])
+			hp.forgetDetached(hp.outside[0])
 		}
 		hp.drop()
 	}
 	l.deps.Budgets.leaveParams(l.key)
 }
 
-// WhileDown implements strategy.Responder. Clients are refused, because nothing would end their wait.
-func (l *Lane) WhileDown(ctx actor.Context) (keep bool) {
+// ReceiveWhileDown implements supervision.DowntimeResponder. Clients are refused, because nothing would end their wait.
+func (l *Lane) ReceiveWhileDown(ctx actor.Context) (keep bool) {
 	switch m := ctx.Message().(type) {
 	case *Checkout, *Attach, *Detach, *CancelLease, *Spoiled, *Checkin, *Abandon, *backend.Lost, *backend.Hinted:
 		l.receiveStopping(m)

@@ -94,7 +94,7 @@ func TestFleetLimitFallsAndRises(t *testing.T) {
 		for _, limit := range []int{2, 5, 0, 1, 6} {
 			budgets.SetFleetLimits(map[string]int{onlyHost: limit}, 1)
 			r.sleep(50 * time.Millisecond)
-			if load := budgets.Loads()[onlyHost]; load != (permits.Load{Demand: 6, Held: limit}) || r.server.Open() != limit {
+			if load := budgets.LoadByHost()[onlyHost]; load != (permits.ServerLoad{Demand: 6, Held: limit}) || r.server.Open() != limit {
 				r.t.Errorf("limit %d: %+v, and %d connections at the server", limit, load, r.server.Open())
 			}
 		}
@@ -102,14 +102,14 @@ func TestFleetLimitFallsAndRises(t *testing.T) {
 		r.sleep(3500 * time.Millisecond)
 		budgets.SetFleetLimits(nil, 0)
 		r.sleep(time.Millisecond)
-		if load := budgets.Loads()[onlyHost]; load != (permits.Load{}) {
+		if load := budgets.LoadByHost()[onlyHost]; load != (permits.ServerLoad{}) {
 			r.t.Errorf("idle, under a limit of 0: %+v", load)
 		}
 		p := r.login(0)
 		p.ask()
 		r.sleep(time.Second)
 		const setting = "fleet_max_server_connections"
-		limit := r.row(0, key).Stall.Limit
+		limit := r.row(0, key).Stall.LimitName
 		if e := get(r, p.denied).Err; limit != setting || !strings.Contains(e.Detail, setting) {
 			r.t.Errorf("the wait is blamed on %q, and the error says %q", limit, e.Detail)
 		}
@@ -120,7 +120,7 @@ func TestLoadCountsLongLeases(t *testing.T) {
 	bubble(t, 1, func(r *rig) {
 		loadIs := func(count int, newestFor time.Duration) {
 			r.t.Helper()
-			if load := r.deps.Budgets.Loads()[onlyHost]; load.LongHeld != count || load.LongHeldFor.Round(time.Second) != newestFor {
+			if load := r.deps.Budgets.LoadByHost()[onlyHost]; load.LongHeld != count || load.NewestLongHeldFor.Round(time.Second) != newestFor {
 				r.t.Errorf("%+v, want %d held for %v", load, count, newestFor)
 			}
 		}

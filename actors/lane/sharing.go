@@ -9,7 +9,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/actors/lane/pool"
-	"fencepost/internal/mono"
+	"fencepost/internal/monotime"
 )
 
 // siblings are the host pools that one pool has for one host, one on each event loop. They hand idle connections to each other
@@ -33,7 +33,7 @@ type sibling struct {
 	nudged    atomic.Bool  // a nudge is on its way
 	throttled atomic.Bool  // by connect_concurrency
 
-	quickSince   atomic.Int64 // see wantExtra
+	quickSince   atomic.Int64 // see requestQuickConn
 	hasIdleExtra atomic.Bool
 
 	mu    sync.Mutex // guards inbox and ended; nothing else is locked while it is held
@@ -108,11 +108,11 @@ func (s *sibling) nudgeAll() {
 func (s *sibling) look() {
 	if n := s.of.setbacks.Load(); n != s.setbacks {
 		s.setbacks = n
-		s.hp.machine.Step(mono.Now(), pool.Setback{}) // it has no effects
+		s.hp.machine.Step(monotime.Now(), pool.Setback{}) // it has no effects
 	}
 	if n := s.of.logins.Load(); n != s.logins { // a lane that lives on hand-overs has no login of its own to end a refusal
 		s.logins = n
-		s.hp.machine.Step(mono.Now(), pool.LoggedIn{}) // it has no effects
+		s.hp.machine.Step(monotime.Now(), pool.LoggedIn{}) // it has no effects
 	}
 	s.hp.machine.Elsewhere = pool.Elsewhere{Size: int(s.of.size.Load()) - s.counted.size, Open: int(s.of.open.Load()) - s.counted.open}
 }
@@ -146,7 +146,7 @@ func (s *sibling) publish() {
 	if s.waiting.Load() != waiting {
 		s.waiting.Store(waiting)
 	}
-	s.idle.Store(m.Free() > 0)
+	s.idle.Store(m.IdleRegularConnCount() > 0)
 	s.busy.Store(s.hp.busy() > 0)
 	s.count(m.Size()-m.Count(pool.Closing), pool.Lasting(m), m.Count(pool.Dialling))
 }
@@ -207,7 +207,7 @@ func (s *sibling) outwaited(co *Checkout) *sibling {
 	if o == nil {
 		return nil
 	}
-	lead := co.Enqueued.Sub(mono.Time(o.since.Load()))
+	lead := co.Enqueued.Sub(monotime.Time(o.since.Load()))
 	s.debt = max(s.debt+lead, 0)
 	if lead <= 0 || s.debt < min(max(s.hp.lane.now().Sub(co.Enqueued), minDebt), maxDebt) && o.inUse() {
 		return nil

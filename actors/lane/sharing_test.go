@@ -110,7 +110,7 @@ func TestCancelCrossesAMove(t *testing.T) {
 		r.sleep(time.Millisecond)
 		r.on(0, func() {
 			r.system.Root.Send(a.lane, &CancelLease{Backend: held, Cancel: &backend.Cancel{Holder: a, Done: func() { done <- true }}})
-			held.Release(backend.Leftovers{})
+			held.EndLease(backend.StateLeftByHolder{})
 			r.system.Root.Send(a.lane, &Checkin{Backend: held})
 		})
 		get(r, done)

@@ -19,9 +19,9 @@ func TestHeldWriteGoesOnAfterAnUnseenStandstill(t *testing.T) {
 		r.publish(func(v *shard.View) { v.Elected = "" })
 		r.publishQuietly(func(v *shard.View) { v.StoodStill = true })
 		r.on(0, func() {
-			b.Conversation().Sent(wire.MsgQuery)
+			b.Conversation().NoteSent(wire.MsgQuery)
 			b.Write(wire.AppendQuery(nil, "SELECT 1"))
-			if b.Proceed(); b.Queued() == 0 { // as by a view that the shard's actor made before the standstill
+			if b.ResumeHeldTraffic(); b.Queued() == 0 { // as by a view that the shard's actor made before the standstill
 				t.Error("the write has left during the standstill")
 			}
 		})
@@ -52,9 +52,9 @@ func TestHeldWriteOfAClientThatLeft(t *testing.T) {
 			p, b := r.holding(ReadWrite)
 			r.publish(func(v *shard.View) { v.Elected, v.StoodStill = "", true })
 			r.on(0, func() {
-				b.Conversation().Sent(wire.MsgQuery)
+				b.Conversation().NoteSent(wire.MsgQuery)
 				b.Write(wire.AppendQuery(nil, insert))
-				b.Release(backend.Leftovers{})
+				b.EndLease(backend.StateLeftByHolder{})
 			})
 			leave := &Checkin{Backend: b, Condition: pool.Dirty, Patient: true}
 			if c.leavesFirst {
@@ -84,7 +84,7 @@ func TestReadWaitsUntilTheHostsWereAsked(t *testing.T) {
 		_, b := r.holding(Standby)
 		r.publish(func(v *shard.View) { v.Elected, v.StoodStill, v.Asking = "", true, true })
 		r.on(0, func() {
-			b.Conversation().Sent(wire.MsgQuery)
+			b.Conversation().NoteSent(wire.MsgQuery)
 			if b.Write(wire.AppendQuery(nil, "SELECT 1")) {
 				t.Error("the request has left while the hosts are asked")
 			}

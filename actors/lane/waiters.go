@@ -10,7 +10,7 @@ import (
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/health"
-	"fencepost/internal/mono"
+	"fencepost/internal/monotime"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/reads"
 )
@@ -46,7 +46,7 @@ func (w *waiters) answered(co *Checkout) {
 // checkout places a new checkout.
 func (l *Lane) checkout(co *Checkout) {
 	if l.view.Resting {
-		park(l, co)
+		parkUntilShardWakes(l, co)
 		return
 	}
 	co.Owner = co
@@ -54,7 +54,7 @@ func (l *Lane) checkout(co *Checkout) {
 	co.Turn = l.waiters.turn
 	co.hasKind = false
 	if co.OrStandby {
-		l.redirectNew(co)
+		l.redirectNewToStandby(co)
 	}
 	hp := queueFor(l, co)
 	if hp == nil {
@@ -67,10 +67,10 @@ func (l *Lane) checkout(co *Checkout) {
 	}
 	hp.run(hp.machine.Checkout(l.now(), &co.Waiter))
 	if co.Queued() && !co.HasStatement {
-		co.at.notePing(co)
+		co.at.trackIfPing(co)
 	}
 	if hp.overtaking != nil {
-		hp.overtaking.consider(co)
+		hp.overtaking.addCandidate(co)
 	}
 	if co.unplaced {
 		l.reportWaiting()
@@ -81,7 +81,7 @@ func (l *Lane) checkout(co *Checkout) {
 // queueFor is the host pool a checkout waits in; nil if it was answered instead.
 func queueFor(l *Lane, co *Checkout) *hostPool {
 	if co.Clearance != nil {
-		return divert(l, co)
+		return pickStandbyPool(l, co)
 	}
 	return l.aim(co.Target)
 }
@@ -141,16 +141,16 @@ func (l *Lane) requeue(co *Checkout) {
 	}
 	hp.step(pool.Rejoin{Waiter: &co.Waiter})
 	if co.Queued() && !co.HasStatement {
-		co.at.notePing(co)
+		co.at.trackIfPing(co)
 	}
 }
 
 // abandon forgets a checkout. Without an answer: its frontend does not wait for one.
 func (l *Lane) abandon(co *Checkout) {
 	l.waiters.answered(co)
-	l.waiters.leaveParked(co)
+	l.waiters.removeParked(co)
 	if co.Queued() {
-		co.at.gaveUpWaiting(co)
+		co.at.noteWaiterGaveUp(co)
 		co.at.step(pool.Abandon{Waiter: &co.Waiter})
 		return
 	}
@@ -172,7 +172,7 @@ func (l *Lane) sync(anew bool) {
 	v := l.spec.Shard.View()
 	old := l.view
 	l.view = v // also if lanes do the same under it: proofs are weighed against the published one (grant.Doubt)
-	l.viewSince = mono.Of(v.Since)
+	l.viewSince = monotime.FromTime(v.Since)
 	if !anew && v.ActsLike(old) {
 		if !v.Asking { // a standstill may have come and gone between the two views
 			l.all((*hostPool).proceed)
@@ -202,7 +202,7 @@ func (l *Lane) sync(anew bool) {
 	if l.place.Refuses(ReadWrite) {
 		l.refuseWrites()
 	}
-	unpark(l)
+	resumeParkedCheckouts(l)
 }
 
 // snapshot is what the lane holds, for a move.
@@ -215,7 +215,7 @@ func (l *Lane) snapshot() (pools []*placement.Pool) {
 		}
 		hp.entries(func(e *entry) {
 			c := placement.Connection{Owner: e, Known: e.known(), Writes: e.writing(), Reads: e.held() && !e.writing(), Standby: e.held() && e.lease.standby,
-				Kept: e.b.Pins() != 0, Listens: l.key.Listens}
+				Kept: e.b.PinReasons() != 0, Listens: l.key.Listens}
 			if e.fence != nil && e.fence.co != nil {
 				co := e.fence.co
 				c.FencedFor = &placement.Waiter{Owner: co, Target: co.Target, Turn: co.Turn}
@@ -260,7 +260,7 @@ func (l *Lane) move(e placement.Effect) {
 		x.supersede(why)
 	case placement.Replace:
 		hp.writers = hp == l.write
-		hp.closeWritersOutside()
+		hp.closeDetachedWriters()
 		hp.step(pool.Reconnect{})
 	case placement.Retire:
 		hp.step(pool.Retire{Slot: e.Connection.Owner.(*entry).slot})
@@ -283,12 +283,12 @@ func (l *Lane) refuse(hp *hostPool, co *Checkout) {
 
 func (l *Lane) refuseWith(co *Checkout, e *pgerr.Error) {
 	if co.Clearance != nil {
-		decline(l, co, reads.NoConnection)
+		declineRoutedRead(l, co, reads.NoStandbyConnection)
 		return
 	}
 	waited := l.now().Sub(co.Enqueued)
 	if co.Target == ReadWrite {
-		l.spec.Shard.Stories.Refused(l.loop.Now(), co.Enqueued.Time())
+		l.spec.Shard.Stories.Refused(l.loop.Now(), co.Enqueued.ToTime())
 	}
 	l.stats.Refused++
 	l.stats.WaitTime += waited
@@ -302,7 +302,7 @@ func (l *Lane) refuseWrites() {
 	for _, w := range l.write.machine.Withdraw(func(w *pool.Waiter) bool { return w.Owner.(*Checkout).Target == ReadWrite }) {
 		l.refuse(l.write, w.Owner.(*Checkout))
 	}
-	l.logins.refuse(func(a *login) bool { return l.logins.targetOf(a.Attach) == ReadWrite }, l.whyLate(l.write, ReadWrite, 0))
+	l.logins.refuse(func(a *login) bool { return l.logins.loginTarget(a.Attach) == ReadWrite }, l.whyLate(l.write, ReadWrite, 0))
 }
 
 // whyLate is why a checkout or login waited in vain in a host pool.

@@ -23,7 +23,7 @@ func TestAuroraDeletedInstances(t *testing.T) {
 	s := watch(t, config(c.Primary()))
 	defer s.stop()
 	o := find[*Observed](t, s, "observation", nil)
-	if want := (role.Roster{Self: "asked", All: "asked late undated writer"}); o.Roster != want {
+	if want := (role.AuroraInstances{Self: "asked", All: "asked late undated writer"}); o.Roster != want {
 		t.Errorf("%+v, want %+v", o.Roster, want)
 	}
 }

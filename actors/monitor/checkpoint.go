@@ -7,15 +7,15 @@ import (
 	"time"
 
 	"fencepost/internal/ownsql"
-	"fencepost/internal/side"
+	"fencepost/internal/sideconn"
 )
 
-// Checkpoint runs CHECKPOINT on a host, in a further connection with the monitor's own login. It blocks until the server has answered
-// or ctx ends. An error of the statement is a *pgconn.PgError.
+// Checkpoint runs CHECKPOINT on a host, in a separate connection with the monitor's own login. It blocks until the server has answered or
+// ctx ends. If the statement fails, the error is a *pgconn.PgError.
 func Checkpoint(ctx context.Context, c Config) error {
-	a := newAttempt(ctx)
-	defer a.end()
-	if _, failed := asItself(*c.withDefaults(), a.open); failed != nil {
+	a := newConnectAttempt(ctx)
+	defer a.cancel()
+	if _, failed := tryOwnLogin(*c.withDefaults(), a.open); failed != nil {
 		return errors.New("the monitor cannot log in: " + failed.err.Error())
 	}
 	if err := a.link.conn.SetDeadline(time.Time{}); err != nil {
@@ -23,7 +23,7 @@ func Checkpoint(ctx context.Context, c Config) error {
 	}
 	// A cancel would not stop the checkpointer.
 	sendNoCancel := func(context.Context) (net.Conn, error) { return nil, errors.ErrUnsupported }
-	conn, err := side.Adopt(side.Session{Socket: a.link.conn, DialForCancel: sendNoCancel, Timeout: a.as.Limit})
+	conn, err := sideconn.Adopt(sideconn.LoggedInSocket{Socket: a.link.conn, DialForCancel: sendNoCancel, Timeout: a.loginConfig.Limit})
 	if err != nil {
 		return err
 	}

@@ -4,8 +4,8 @@
 // A monitor keeps one connection, logged in as the monitor's own user, and asks one query per probe (role.ProbeQuery, prepared where it can be).
 // It tells its shard what it saw (Observed), that an answer is late (Late), that the connection is gone (Lost), and how an
 // attempt to connect failed (Refused, Failed); State says how the host can be reached whenever that changes. It decides
-// nothing about the host. A ping (ping.go) that finds a standby unchanged is not reported. Between probes it listens, so that the end of the connection is heard at once. A server that takes no new
-// connections any more (knock.go) loses the monitor's, too.
+// nothing about the host. A ping (pingtodetectpromotion.go) that finds a standby unchanged is not reported. Between probes it listens, so that the end of the connection is heard at once. A server that takes no new
+// connections any more (shutdowncheck.go) loses the monitor's, too.
 //
 //	resting      --the time has come, ProbeNow--> dialing   after a back-off; right after most losses there is none
 //	dialing      --logged in------------------->  asking    the first probe follows at once
@@ -16,7 +16,7 @@
 //
 // The actor runs a machine (machine.go) and one goroutine, the worker, which connects, listens and asks, one thing at a
 // time, and answers each by message. The worker ends when the actor stops or restarts, whatever it was doing: its context
-// ends, and with it the connection. An attempt (attempt.go) that needs more than 3 s to connect or 10 s to log in is reported as Failed, and
+// ends, and with it the connection. An attempt (connectattempt.go) that needs more than 3 s to connect or 10 s to log in is reported as Failed, and
 // the next one begins. One such attempt goes on beside the others until Config.Limit, and its connection is used if it comes first.
 // A probe has 10 s for its answer (then Lost, and a cancel for what may hang in the server, on a goroutine of its own).
 //
@@ -39,6 +39,6 @@
 // After a promotion the control file showed the old timeline for about a second on an idle server, until its checkpoint was
 // done; the name of the WAL file written to is right from the first moment out of recovery.
 //
-// Aurora is recognised by its function aurora_replica_status() and asked with role.AuroraQuery. That was tested against
+// Aurora is recognised by its function aurora_replica_status() and asked with role.AuroraIdentityQuery. That was tested against
 // scripted servers and against PostgreSQL with functions of the same names, not against Aurora.
 package monitor

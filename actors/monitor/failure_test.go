@@ -347,13 +347,13 @@ func TestDenied(t *testing.T) {
 				switch q := c.query(); q {
 				case "":
 					return
-				case role.AuroraCheck:
+				case role.DetectAuroraQuery:
 					c.row("f")
 				case role.ProbeQuery, role.IdentityQuery:
 					queries = append(queries, "full")
 					c.send(&pgproto3.ErrorResponse{Severity: "ERROR", Code: "42501", Message: "keine Berechtigung für Funktion pg_control_system"})
 					c.send(&pgproto3.ReadyForQuery{TxStatus: wire.TxIdle})
-				case role.Fallback(role.IdentityQuery, "42501", "pg_control_system"):
+				case role.FallbackQuery(role.IdentityQuery, "42501", "pg_control_system"):
 					queries = append(queries, "reduced")
 					row := slices.Clone(writable)
 					row[4] = ""
@@ -384,9 +384,9 @@ func TestAurora(t *testing.T) {
 				switch q := c.query(); q {
 				case "":
 					return
-				case role.AuroraCheck:
+				case role.DetectAuroraQuery:
 					c.row("t")
-				case role.AuroraQuery:
+				case role.AuroraIdentityQuery:
 					if n++; n == 1 {
 						c.row(reader...)
 					} else {

@@ -179,7 +179,7 @@ func serving(answer func(c *fakeConn, n int) bool) handler {
 			switch q := c.query(); {
 			case q == "":
 				return
-			case q == role.AuroraCheck:
+			case q == role.DetectAuroraQuery:
 				c.row("f")
 			default:
 				if !answer(c, n) {

@@ -5,8 +5,8 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"fencepost/internal/loglimit"
 	"fencepost/internal/role"
-	"fencepost/internal/seldom"
 )
 
 const (
@@ -27,8 +27,8 @@ type journal struct {
 	verdict  role.Verdict
 	timeline uint32
 	system   uint64
-	failing  seldom.Line
-	late     seldom.Line
+	failing  loglimit.Limiter
+	late     loglimit.Limiter
 }
 
 // note logs a message to the shard.
@@ -51,7 +51,7 @@ func (j *journal) note(now time.Time, e effect) {
 	case *Failed:
 		j.failure(now, e.Kind, e.Code, e.Err)
 	case *Late:
-		if n, due := j.late.Due(now); due {
+		if n, due := j.late.ShouldLog(now); due {
 			j.log.Warn().Int("count", n).Time("asked", e.Asked).Msg("probe is late")
 		}
 	}
@@ -63,7 +63,7 @@ func (j *journal) state(now time.Time, s *State) {
 	switch s.Kind {
 	case Connecting: // Lost was logged
 	case Up:
-		j.failing = seldom.Line{}
+		j.failing = loglimit.Limiter{}
 		if ev := j.transition(now, j.log.Info()); ev != nil {
 			ev.Msg("monitor is up")
 		}
@@ -73,7 +73,7 @@ func (j *journal) state(now time.Time, s *State) {
 			}
 		}
 	default:
-		j.failing = seldom.LoggedAt(now)
+		j.failing = loglimit.AlreadyLoggedAt(now)
 		if ev := j.transition(now, j.log.Warn()); ev != nil {
 			ev.Stringer("kind", s.Kind).Str("code", s.Code).Err(s.Err).Msg("monitor cannot see its host")
 		}
@@ -85,7 +85,7 @@ func (j *journal) failure(now time.Time, k Kind, code string, err error) {
 	if k != j.kind {
 		return
 	}
-	if n, due := j.failing.Due(now); due {
+	if n, due := j.failing.ShouldLog(now); due {
 		j.log.Warn().Int("count", n).Stringer("kind", k).Str("code", code).Err(err).Msg("monitor still cannot see its host")
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"fencepost/internal/auth"
 	"fencepost/internal/guard"
 	"fencepost/internal/pgerr"
-	"fencepost/internal/side"
+	"fencepost/internal/sideconn"
 	"fencepost/internal/tlsconf"
 	"fencepost/internal/wire"
 )
@@ -25,7 +25,7 @@ var past = time.Unix(1, 0)
 
 // link is a connection that is logged in. It belongs to one goroutine; only closing conn is allowed to others.
 //
-// It is no side.Conn, because each message and each way in which the connection ends is evidence about the host, also between two
+// It is no sideconn.Conn, because each message and each way in which the connection ends is evidence about the host, also between two
 // queries. pgconn would skip a message that makes no sense, and would not read a server's last words after a failed write.
 type link struct {
 	conn    net.Conn
@@ -49,14 +49,14 @@ type link struct {
 
 // connect dials and logs in. It blocks until that is done or has failed, at the latest for Config.Limit and two queries. The end of life
 // ends it, and later closes the link.
-func connect(life context.Context, cfg *Config, lateness *lateness) (*link, *failure) {
+func connect(life context.Context, cfg *Config, lateness *slowLoginReporter) (*link, *failure) {
 	l, f := authenticate(life, cfg, lateness)
 	if f != nil {
 		return nil, f
 	}
 	f = l.choose(cfg.Mark != 0)
 	if f == nil && cfg.Mark != 0 {
-		f = l.mark(cfg.Mark)
+		f = l.takeLivenessLock(cfg.Mark)
 	}
 	if f != nil {
 		l.close()
@@ -66,24 +66,24 @@ func connect(life context.Context, cfg *Config, lateness *lateness) (*link, *fai
 }
 
 // authenticate logs in with each password and each TLS mode that is worth a try.
-func authenticate(life context.Context, cfg *Config, lateness *lateness) (*link, *failure) {
+func authenticate(life context.Context, cfg *Config, lateness *slowLoginReporter) (*link, *failure) {
 	ctx, cancel := context.WithTimeout(life, cfg.Limit)
 	defer cancel()
-	lateness.wouldBe(Local) // The password may come from a program.
-	defer lateness.after(cfg.Login).Stop()
-	host, port, err := side.SplitHost(string(cfg.Host))
+	lateness.setFailureKind(Local) // The password may come from a program.
+	defer lateness.reportAfter(cfg.Login).Stop()
+	host, port, err := sideconn.SplitHostPort(string(cfg.Host))
 	if err != nil {
 		return nil, &failure{kind: Local, err: err}
 	}
 	var l *link
 	var f *failure
-	as := side.Login{Address: string(cfg.Host), Server: auth.Server{Host: cmp.Or(cfg.ServerName, host), Port: port},
-		User: cfg.User, Database: cfg.Database, Params: map[string]string{"application_name": "fencepost monitor"}, Source: cfg.Source, TLS: cfg.TLS,
-		Refusals: cfg.Refusals, Need: auth.ForMonitor}
+	as := sideconn.LoginConfig{Address: string(cfg.Host), Server: auth.Server{Host: cmp.Or(cfg.ServerName, host), Port: port},
+		User: cfg.User, Database: cfg.Database, Params: map[string]string{"application_name": "fencepost monitor"}, CredentialSource: cfg.Source, TLS: cfg.TLS,
+		Refusals: cfg.Refusals, Purpose: auth.ForMonitor}
 	if cfg.isBorrowed {
-		as.Need = auth.Optional
+		as.Purpose = auth.OptionalLogin
 	}
-	err = as.Try(ctx, func(pc *pgconn.Config, mode tlsconf.Mode) error {
+	err = as.TryPasswordsAndTLSModes(ctx, func(pc *pgconn.Config, mode tlsconf.Mode) error {
 		if l, f = login(ctx, life, cfg, pc, mode, lateness); f != nil {
 			return f.err
 		}
@@ -104,17 +104,17 @@ func authenticate(life context.Context, cfg *Config, lateness *lateness) (*link,
 }
 
 // login connects once, plain or with TLS.
-func login(ctx, life context.Context, cfg *Config, pc *pgconn.Config, mode tlsconf.Mode, lateness *lateness) (*link, *failure) {
+func login(ctx, life context.Context, cfg *Config, pc *pgconn.Config, mode tlsconf.Mode, lateness *slowLoginReporter) (*link, *failure) {
 	var conn *heardConn
 	var dialError error
 	pc.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
-		lateness.wouldBe(Unreachable)
-		defer lateness.after(cfg.Connect).Stop()
+		lateness.setFailureKind(Unreachable)
+		defer lateness.reportAfter(cfg.Connect).Stop()
 		raw, err := cfg.Dial(ctx, network, address)
 		if dialError = err; err != nil {
 			return nil, err
 		}
-		lateness.wouldBe(Silent)
+		lateness.setFailureKind(Silent)
 		conn = &heardConn{Conn: raw}
 		secured, err := cfg.TLS.Secure(ctx, conn, cfg.ServerName, mode)
 		if err != nil {
@@ -137,8 +137,8 @@ func login(ctx, life context.Context, cfg *Config, pc *pgconn.Config, mode tlsco
 		return nil, &failure{kind: Local, err: err}
 	}
 	l := &link{conn: h.Conn, fe: h.Frontend, pid: h.PID, secret: h.SecretKey, limit: cfg.Unanswered}
-	l.noteParameter(hotStandby, h.ParameterStatuses[hotStandby])
-	l.release = guard.AfterDone(life, guard.LogOnly, func() { l.conn.Close() })
+	l.trackHotStandbyParam(inHotStandbyParam, h.ParameterStatuses[inHotStandbyParam])
+	l.release = guard.AfterContextDone(life, guard.LogOnly, func() { l.conn.Close() })
 	return l, nil
 }
 
@@ -169,7 +169,7 @@ func (l *link) cancel(ctx context.Context, cfg *Config) {
 	if l.pid == 0 {
 		return
 	}
-	host, port, err := side.SplitHost(string(cfg.Host))
+	host, port, err := sideconn.SplitHostPort(string(cfg.Host))
 	if err != nil {
 		return
 	}
@@ -182,7 +182,7 @@ func (l *link) cancel(ctx context.Context, cfg *Config) {
 		return
 	}
 	defer conn.Close()
-	defer guard.AfterDone(ctx, guard.LogOnly, func() { conn.Close() })()
+	defer guard.AfterContextDone(ctx, guard.LogOnly, func() { conn.Close() })()
 	packet := wire.AppendCancelRequest(nil, wire.CancelKey{PID: l.pid, Secret: l.secret})
 	secured := conn
 	if _, ok := l.conn.(*tls.Conn); ok {

@@ -16,7 +16,7 @@ type (
 	Mode struct {
 		Interval time.Duration // from asking to asking; below 1 ms: as 1 ms
 		Backoff  time.Duration // the longest wait between attempts to connect; below 1 ms: as 1 ms
-		// Pings lets a ping (ping.go) stand in for a probe while the last query is younger than PositionInterval.
+		// Pings lets a ping (pingtodetectpromotion.go) stand in for a probe while the last query is younger than PositionInterval.
 		Pings bool
 		// Together: probes are asked a little early, at the moments of Gather.
 		Together bool
@@ -219,7 +219,7 @@ const (
 	Rejected
 	// Senseless: the server answered the probe with an error or with a row that makes no sense.
 	Senseless
-	// Garbled: what answers does not speak PostgreSQL's protocol, or TLS with it has failed (see Cause).
+	// Garbled: what answers does not speak PostgreSQL's protocol, or TLS with it has failed (see FailureCause).
 	Garbled
 	// Local: the fault is here: no file descriptor or port was free, the credential source failed, a bug.
 	Local
@@ -273,7 +273,7 @@ const (
 )
 
 // PositionInterval is the age from which the WAL positions of a healthy shard in use are queried again. It is half of the shortest time
-// by which the rules of a hold judge (trail.ShortlyBefore).
+// by which the rules of a hold judge (walhistory.OldCommitAgeWithHold).
 const PositionInterval = 250 * time.Millisecond
 
 // Gather moves a time back to a tenth of a second, unless that is much of the interval before it. Waking the process costs more than a probe does, so
@@ -287,7 +287,7 @@ func Gather(t time.Time, interval time.Duration) time.Time {
 }
 
 // Pace is the Mode for a shard's situation. interval is role_check_interval; urgent: the shard is in doubt or not Healthy;
-// writeWaits: a client waits for the primary. urgentFor is how long either has been so.
+// isWriteWaiting: a client waits for the primary. urgentFor is how long either has been so.
 func Pace(interval time.Duration, urgent bool, urgentFor time.Duration, writeWaits bool) Mode {
 	m := Mode{Interval: interval, Backoff: LongBackoff}
 	switch {

@@ -8,10 +8,10 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"github.com/rs/zerolog"
 
-	"fencepost/actors/strategy"
 	"fencepost/internal/auth"
+	"fencepost/internal/connreserve"
 	"fencepost/internal/role"
-	"fencepost/internal/room"
+	"fencepost/internal/supervision"
 	"fencepost/internal/tlsconf"
 )
 
@@ -33,12 +33,12 @@ type Config struct {
 	// Source is asked at every connect. nil: there is no password.
 	Source auth.Source
 	// Borrow has the logins for a host that refuses this one; nil: none.
-	Borrow *Logins
+	Borrow *FallbackPoolLogins
 	// Refusals keep the monitor from locking an account with a wrong password. They may be nil.
-	Refusals *auth.Refusals
+	Refusals *auth.RefusedPasswords
 	// Room hears how the monitor's own logins end, so that the pools make way at a full server. It may be nil.
-	Room *room.Room
-	// Mark is this process's in a fleet (marks.go), and otherwise 0.
+	Room *connreserve.SlotRequests
+	// Mark is this process's in a fleet (livenesslocks.go), and otherwise 0.
 	Mark int32
 	// Dial connects, as net.Dialer.DialContext does; nil: that, without keep-alive.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
@@ -87,7 +87,7 @@ func (c Config) withDefaults() *Config {
 // else: it connects anew.
 func Props(c Config) *actor.Props {
 	cfg := c.withDefaults()
-	return strategy.Props(func() actor.Actor { return &monitor{cfg: cfg} }, strategy.WithDeepStack())
+	return supervision.PropsWithBackoff(func() actor.Actor { return &monitor{cfg: cfg} }, supervision.WithDeepStack())
 }
 
 // monitor is the actor: it carries out what its machine decides.
@@ -131,7 +131,7 @@ func (m *monitor) Receive(ctx actor.Context) {
 			m.execute(ctx, now, m.machine.tick(now))
 		}
 	case dialed:
-		m.noteLogin(msg.failed)
+		m.reportLoginToReserve(msg.failed)
 		m.dialed(ctx, now, msg)
 	case probed:
 		m.probed(ctx, now, msg)
@@ -261,7 +261,7 @@ func (m *monitor) arm(ctx actor.Context) {
 	if next.IsZero() {
 		return
 	}
-	m.timer = strategy.SendAfter(ctx, time.Until(next), tick{m.timerID})
+	m.timer = supervision.SendAfter(ctx, time.Until(next), tick{m.timerID})
 }
 
 // end gives up the connection and the goroutine. It may be called twice.

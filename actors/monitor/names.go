@@ -13,11 +13,11 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"github.com/rs/zerolog"
 
-	"fencepost/actors/strategy"
 	"fencepost/internal/dns"
 	"fencepost/internal/guard"
+	"fencepost/internal/loglimit"
 	"fencepost/internal/role"
-	"fencepost/internal/seldom"
+	"fencepost/internal/supervision"
 )
 
 // Resolve gives the hosts behind a name of the settings: every address of "host:port", sorted and each once. An IP address
@@ -63,7 +63,7 @@ func fixed(name string) bool {
 
 // NamesConfig says how names are followed. It is not changed after the actor was started.
 type NamesConfig struct {
-	Resolver dns.Resolver // nil: dns.System
+	Resolver dns.Resolver // nil: dns.SystemResolver
 	To       *actor.PID   // gets the messages; nil: the parent
 	// 0: the default. The system's resolver does not tell how long an answer is good for.
 	Every time.Duration // between an answer and the next look: 5 s
@@ -80,14 +80,14 @@ type NamesConfig struct {
 // answer counts unless one of those is answered first. After a restart it reports anew.
 func NamesProps(c NamesConfig) *actor.Props {
 	if c.Resolver == nil {
-		c.Resolver = dns.System{}
+		c.Resolver = dns.SystemResolver{}
 	}
 	for d, def := range map[*time.Duration]time.Duration{&c.Every: 5 * time.Second, &c.Retry: time.Second, &c.Late: 2 * time.Second} {
 		if *d == 0 {
 			*d = def
 		}
 	}
-	return strategy.Props(func() actor.Actor { return &names{cfg: &c, known: map[string]*name{}} })
+	return supervision.PropsWithBackoff(func() actor.Actor { return &names{cfg: &c, known: map[string]*name{}} })
 }
 
 // lookGap is the least time between two looks at a name when Refresh comes often.
@@ -118,7 +118,7 @@ type name struct {
 	endOverdue context.CancelFunc
 	took       time.Duration // how long the last answer needed
 	timer      *time.Timer
-	failed     seldom.Line
+	failed     loglimit.Limiter
 }
 
 // Receive implements actor.Actor.
@@ -195,7 +195,7 @@ func (a *names) lookIn(ctx actor.Context, n *name, pause time.Duration) {
 	n.rest()
 	a.next++
 	n.look = a.next
-	n.timer = strategy.SendAfter(ctx, pause, lookDue{n.text, n.look})
+	n.timer = supervision.SendAfter(ctx, pause, lookDue{n.text, n.look})
 }
 
 // lookAt starts a look on a goroutine that ends with it; the end of the actor ends it too.
@@ -204,12 +204,12 @@ func (a *names) lookAt(ctx actor.Context, n *name) {
 	a.next++
 	n.look, n.looking, n.again, n.since = a.next, true, false, time.Now()
 	root, self, look, text := ctx.ActorSystem().Root, ctx.Self(), n.look, n.text
-	limited, cancel := context.WithTimeout(a.life, dns.LookupLimit)
+	limited, cancel := context.WithTimeout(a.life, dns.LookupTimeout)
 	n.endLook = cancel
 	// With a silent first name server every answer is slow, and that is no news.
 	patience := max(a.cfg.Late, n.took+a.cfg.Late/2)
-	n.timer = strategy.SendAfter(ctx, patience, lookLate{text, look})
-	guard.Go(strategy.Owner(ctx), func() {
+	n.timer = supervision.SendAfter(ctx, patience, lookLate{text, look})
+	guard.Go(supervision.PanicForwarder(ctx), func() {
 		defer cancel()
 		began := time.Now()
 		hosts, err := Resolve(limited, a.cfg.Resolver, text)
@@ -301,13 +301,13 @@ func (a *names) log(told any, n *name) {
 	case *Resolved:
 		a.cfg.Log.Info().Str("name", t.Name).Any("hosts", t.Hosts).Msg("name resolved")
 	case *Unresolved:
-		n.failed = seldom.LoggedAt(time.Now())
+		n.failed = loglimit.AlreadyLoggedAt(time.Now())
 		a.cfg.Log.Warn().Str("name", t.Name).Bool("slow", t.Slow).Err(t.Err).Msg("name not resolved")
 	}
 }
 
 func (a *names) repeat(n *name, err error) {
-	if count, due := n.failed.Due(time.Now()); due {
+	if count, due := n.failed.ShouldLog(time.Now()); due {
 		a.cfg.Log.Warn().Str("name", n.text).Int("count", count).Err(err).Msg("name still not resolved")
 	}
 }

@@ -140,7 +140,7 @@ func TestAuroraQueries(t *testing.T) {
 		}
 		say("b")
 		o = find(t, s, "observation as writer", verdict(role.Writable))
-		if !o.NoTimelines || o.SystemID == 0 || o.Roster != (role.Roster{Self: "b", All: "a b"}) || o.Timeline != 0 || o.Started.IsZero() {
+		if !o.NoTimelines || o.SystemID == 0 || o.Roster != (role.AuroraInstances{Self: "b", All: "a b"}) || o.Timeline != 0 || o.Started.IsZero() {
 			t.Errorf("%s, writer: %+v", version, o)
 		}
 		must(t, c.Primary().Exec(ctx, "ALTER SYSTEM SET default_transaction_read_only = on", "SELECT pg_reload_conf()"))

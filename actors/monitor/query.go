@@ -13,7 +13,7 @@ import (
 	"fencepost/internal/ownsql"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/role"
-	"fencepost/internal/side"
+	"fencepost/internal/sideconn"
 	"fencepost/internal/wire"
 )
 
@@ -29,11 +29,11 @@ const maxMessages = 100
 func (l *link) choose(getsMark bool) *failure {
 	own := []ownsql.Setting{{Name: "default_transaction_isolation", Value: "read committed"}, {Name: "role", Value: "none"}}
 	if getsMark {
-		own = append(own, ownsql.MarkKeepalives...)
+		own = append(own, ownsql.LivenessLockKeepalives...)
 	}
-	settings := ownsql.SessionSettings(l.pid, own...)
-	row, sqlError, f := l.exec(settings + ";" + role.AuroraCheck)
-	if sqlError != nil && role.DeniesAuroraCheck(sqlError.Code, sqlError.Message) {
+	settings := ownsql.SessionSetupQuery(l.pid, own...)
+	row, sqlError, f := l.exec(settings + ";" + role.DetectAuroraQuery)
+	if sqlError != nil && role.IsAuroraDetectionDenied(sqlError.Code, sqlError.Message) {
 		row, sqlError, f = l.exec(settings)
 	}
 	switch {
@@ -42,7 +42,7 @@ func (l *link) choose(getsMark bool) *failure {
 	case sqlError != nil:
 		return queryFailure(sqlError, settings)
 	case len(row) == 1 && string(row[0]) == "t":
-		l.query = role.AuroraQuery
+		l.query = role.AuroraIdentityQuery
 	default:
 		l.query = role.ProbeQuery
 	}
@@ -57,8 +57,8 @@ func (l *link) ask() (id role.Identity, senseless, lost *failure) {
 	}
 	row, sqlError, f := l.probe()
 	for f == nil && sqlError != nil {
-		simpler := role.Fallback(l.query, sqlError.Code, sqlError.Message)
-		if simpler == "" || role.NeededForElection(simpler) != "" {
+		simpler := role.FallbackQuery(l.query, sqlError.Code, sqlError.Message)
+		if simpler == "" || role.DeniedFunctionForElection(simpler) != "" {
 			break
 		}
 		l.better = cmp.Or(l.better, l.query)
@@ -84,7 +84,7 @@ func (l *link) ask() (id role.Identity, senseless, lost *failure) {
 
 // queryFailure is the failure for a query that the server has refused.
 func queryFailure(refusal *pgconn.PgError, query string) *failure {
-	return &failure{kind: Senseless, code: refusal.Code, err: side.WithGrantHint(refusal, ownsql.Prologue+query)}
+	return &failure{kind: Senseless, code: refusal.Code, err: sideconn.WithGrantHint(refusal, ownsql.Prologue+query)}
 }
 
 // statement is the name of the prepared probe.
@@ -200,7 +200,7 @@ func goesOn(m *pgproto3.ErrorResponse) bool {
 // watch reads what the server says unasked until hold is over (nil) or the link is lost.
 func (l *link) watch(hold context.Context) *failure {
 	interrupted := make(chan struct{})
-	stop := guard.AfterDone(hold, guard.LogOnly, func() {
+	stop := guard.AfterContextDone(hold, guard.LogOnly, func() {
 		l.conn.SetReadDeadline(past) //nolint:errcheck // it fails on a closed connection, whose reads end anyway
 		close(interrupted)
 	})
@@ -228,7 +228,7 @@ func (l *link) unasked(msg pgproto3.BackendMessage) *failure {
 	switch msg := msg.(type) {
 	case *pgproto3.NotificationResponse:
 	case *pgproto3.ParameterStatus:
-		l.noteParameter(msg.Name, msg.Value)
+		l.trackHotStandbyParam(msg.Name, msg.Value)
 	case *pgproto3.NoticeResponse:
 		if msg.Code == pgerr.AdminShutdown || msg.Code == pgerr.CrashShutdown {
 			l.warned = msg.Code

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"fencepost/internal/guard"
+	"fencepost/internal/loglimit"
 	"fencepost/internal/role"
-	"fencepost/internal/seldom"
 )
 
 // worker is the goroutine that owns a monitor's connection and does all that blocks. It is started by the monitor's actor
@@ -29,8 +29,8 @@ type worker struct {
 
 	rejected bool               // the last login was
 	database string             // in which the monitor's own login succeeded last
-	overdue  *attempt           // was reported as late, and goes on; nil: none
-	endLink  context.CancelFunc // also ends the goroutines that run beside the link, knock and tryOwn
+	overdue  *connectAttempt    // was reported as late, and goes on; nil: none
+	endLink  context.CancelFunc // also ends the goroutines that run beside the link, knock and retryOwnLogin
 }
 
 // job is an order to the worker.
@@ -46,7 +46,7 @@ func startWorker(cfg *Config, report func(any)) *worker {
 	return w
 }
 
-// fail makes a panic a failure of the monitor, as strategy.Owner does.
+// fail makes a panic a failure of the monitor, as supervision.PanicForwarder does.
 func (w *worker) fail(p *guard.Panic) { w.report(p) }
 
 // run ends with life, whose end also closes the connection under it.
@@ -74,7 +74,7 @@ func (w *worker) do(j job) any {
 		return w.dial()
 	}
 	if w.mustListMarks.Swap(false) {
-		if lost := w.listMarks(); lost != nil {
+		if lost := w.reportLivenessLocks(); lost != nil {
 			return dropped{w, lost}
 		}
 	}
@@ -101,18 +101,18 @@ func (w *worker) do(j job) any {
 }
 
 func (w *worker) logRevoked() {
-	if revoked := role.Omitted(w.link.query); len(revoked) > 0 {
+	if revoked := role.OmittedFunctions(w.link.query); len(revoked) > 0 {
 		w.cfg.Log.Warn().Str("host", string(w.cfg.Host)).Strs("functions", revoked).
 			Str("hint", "Grant EXECUTE on them to the monitor's user, in the monitor's database.").Msg("monitor may not call some functions")
 	}
 }
 
 // panics keeps a login that panics each time from flooding the log.
-var panics seldom.Shared
+var panics loglimit.SyncLimiter
 
 // panicked logs a panic, and returns it as a failure.
 func panicked(cfg *Config, p *guard.Panic) *failure {
-	if count, due := panics.Due(time.Now()); due {
+	if count, due := panics.ShouldLog(time.Now()); due {
 		cfg.Log.Error().Str("host", string(cfg.Host)).Interface("reason", p.Reason).Bytes("stack", p.Stack).Int("count", count).Msg("monitor's worker failed")
 	}
 	return &failure{kind: Local, expected: true, err: fmt.Errorf("worker failed: %v", p.Reason)}
@@ -126,7 +126,7 @@ func (w *worker) dial() dialed {
 		cfg.Login = min(cfg.Login, cfg.Unanswered+cfg.Late)
 	}
 	w.rejected = false
-	a := newAttempt(w.life)
+	a := newConnectAttempt(w.life)
 	a.start(cfg, w.database)
 	for {
 		var overdueDone chan struct{}
@@ -136,44 +136,44 @@ func (w *worker) dial() dialed {
 		select {
 		case <-a.done:
 			return w.conclude(a)
-		case f := <-a.lateness.late:
+		case f := <-a.slowLogin.reports:
 			if w.overdue == nil {
 				w.overdue = a
 			} else {
-				a.end()
+				a.cancel()
 			}
 			return dialed{by: w, failed: f}
 		case <-overdueDone:
 			earlier := w.overdue
-			if earlier.wasAnswered() {
+			if earlier.serverResponded() {
 				w.overdue = a
 				return w.conclude(earlier)
 			}
-			earlier.end()
+			earlier.cancel()
 			w.overdue = nil
 		}
 	}
 }
 
 // conclude takes over the link of an attempt that is done, if it has one.
-func (w *worker) conclude(a *attempt) dialed {
-	w.rejected = a.failed != nil && a.failed.kind == Rejected
+func (w *worker) conclude(a *connectAttempt) dialed {
+	w.rejected = a.ownLoginFailure != nil && a.ownLoginFailure.kind == Rejected
 	if a.link == nil {
-		a.end()
-		return dialed{by: w, failed: a.failed}
+		a.cancel()
+		return dialed{by: w, failed: a.ownLoginFailure}
 	}
 	if w.overdue != nil {
-		w.overdue.end()
+		w.overdue.cancel()
 		w.overdue = nil
 	}
 	w.link = a.link
-	w.endLink = a.end
-	w.database = cmp.Or(a.database, w.database)
-	guard.Go(w.fail, func() { w.knock(a.life, a.as, a.link.pid) })
-	if a.failed != nil {
-		guard.Go(w.fail, func() { w.tryOwn(a.life) })
+	w.endLink = a.cancel
+	w.database = cmp.Or(a.ownLoginDatabase, w.database)
+	guard.Go(w.fail, func() { w.watchForShutdown(a.ctx, a.loginConfig, a.link.pid) })
+	if a.ownLoginFailure != nil {
+		guard.Go(w.fail, func() { w.retryOwnLogin(a.ctx) })
 	}
-	return dialed{by: w, began: a.began, borrowed: a.failed, lacksMark: w.cfg.Mark != 0 && !a.link.isMarked}
+	return dialed{by: w, began: a.began, borrowed: a.ownLoginFailure, lacksMark: w.cfg.Mark != 0 && !a.link.isMarked}
 }
 
 // discard closes a connection that was lost. A query that was not answered may still hang in the server: it is cancelled

@@ -5,7 +5,7 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
-	"fencepost/actors/strategy"
+	"fencepost/internal/supervision"
 )
 
 // alarm is the actor's one timer.
@@ -22,7 +22,7 @@ func (t *alarm) set(ctx actor.Context, now, at time.Time) {
 	}
 	t.stop()
 	t.at = at
-	t.timer = strategy.SendAfter(ctx, at.Sub(now), shardTick{t.id})
+	t.timer = supervision.SendAfter(ctx, at.Sub(now), shardTick{t.id})
 }
 
 // fired reports whether a tick is that of the present setting, which is then used up.

@@ -48,7 +48,7 @@ func onBlue() *fleet.Publish { return &fleet.Publish{Observation: primary(hostA,
 func onGreen() *fleet.Publish {
 	green := primary(hostC, 1)
 	green.SystemID = cluster + 1
-	return &fleet.Publish{Observation: green, Seat: 2, Opinion: role.Opinion{Standing: role.Unconfirmed}}
+	return &fleet.Publish{Observation: green, Seat: 2, Opinion: role.SendingMemberConclusions{Confidence: role.SystemIDUnconfirmed}}
 }
 
 func forgetGivenAt(at time.Time) *fleet.ForgetOrdered {

@@ -18,7 +18,7 @@ import (
 	"fencepost/internal/role"
 )
 
-// inFleet is inPlace with a fleet that says nothing but that it was heard.
+// inFleet is rewriteInPlace with a fleet that says nothing but that it was heard.
 func inFleet(t *testing.T, s shard.Settings, f func(p *place)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {

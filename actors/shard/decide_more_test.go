@@ -293,7 +293,7 @@ func TestShardReadsNeedTheMonitor(t *testing.T) {
 		}
 	})
 	s := settings(hostA, hostB, hostC)
-	s.Hosts[0].Role, s.Hosts[1].Role = election.Primary, election.Replica
+	s.Hosts[0].Role, s.Hosts[1].Role = election.RolePrimary, election.RoleReplica
 	inPlace(t, s, func(p *place) {
 		p.healthy()
 		p.wantStandbys(hostB, hostC)
@@ -343,7 +343,7 @@ func TestShardPrimaryDoesNotAnswer(t *testing.T) {
 func TestShardPace(t *testing.T) {
 	inPlace(t, settings(hostA, hostB), func(p *place) {
 		p.healthy()
-		p.shard.Use()
+		p.shard.BeginKeepAwake()
 		calm := monitor.Mode{Interval: time.Second, Backoff: monitor.LongBackoff}
 		if m := p.mode(hostA); m != calm {
 			t.Errorf("healthy: %+v", m)

@@ -117,7 +117,7 @@ func settings(hosts ...string) shard.Settings {
 	return s
 }
 
-// inPlace runs f with the actor of a shard with these settings.
+// rewriteInPlace runs f with the actor of a shard with these settings.
 func inPlace(t *testing.T, s shard.Settings, f func(p *place)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {

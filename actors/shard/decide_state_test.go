@@ -255,7 +255,7 @@ func TestShardGivenUp(t *testing.T) {
 // A host that nobody checks is served by its word alone.
 func TestShardAny(t *testing.T) {
 	s := settings(hostA, hostB)
-	s.Hosts[0].Role, s.Hosts[1].Role = election.Any, election.Replica
+	s.Hosts[0].Role, s.Hosts[1].Role = election.RoleAny, election.RoleReplica
 	inPlace(t, s, func(p *place) {
 		p.wantElected(hostA)
 		p.probed(standby(hostA), standby(hostB))

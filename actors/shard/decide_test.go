@@ -73,7 +73,7 @@ func TestShardStart(t *testing.T) {
 		if p.views() == 0 {
 			t.Error("the lane was not told")
 		}
-		p.shard.Use()
+		p.shard.BeginKeepAwake()
 		p.run(5*time.Second, p.beat)
 		if n := p.views(); n != 0 {
 			t.Errorf("the lane was told of %d views while nothing changed", n)

@@ -6,9 +6,9 @@ import (
 	"fencepost/actors/monitor"
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/health"
-	"fencepost/actors/shard/lost"
+	"fencepost/actors/shard/lostcommits"
 	"fencepost/actors/shard/story"
-	"fencepost/actors/shard/trail"
+	"fencepost/actors/shard/walhistory"
 	"fencepost/internal/auth"
 	"fencepost/internal/config"
 	"fencepost/internal/role"
@@ -53,7 +53,7 @@ const MaxOtherwise = 3
 // HostSetting is a host as configured.
 type HostSetting struct {
 	Addr string // "name:port", "ip:port" or "/directory:port"
-	Role election.Role
+	Role election.HostRole
 }
 
 // Row describes a shard; a copy.
@@ -70,10 +70,10 @@ type Row struct {
 	Doubt      string
 	DoubtSince time.Time
 	// Held is the writable server that is kept from the writes while there is no primary; zero for none.
-	Held      election.Held
-	HoldStart HoldStart
+	Held      election.WriteHoldStatus
+	HoldStart HoldTxnCountBaseline
 	// LostCommits are the failovers that may have lost commits and that no operator has acknowledged.
-	LostCommits lost.List
+	LostCommits lostcommits.List
 	// SignOfLife says what shows that a primary runs which the monitors cannot query; "" if nothing does.
 	SignOfLife string
 	// Connections to the elected host that are open.
@@ -103,12 +103,12 @@ type HostRow struct {
 	Monitor      monitor.Kind // how it is reached
 	MonitorCode  string
 	MonitorErr   string
-	MonitorCause monitor.Cause
+	MonitorCause monitor.FailureCause
 	Late         bool   // its probe is overdue
 	Reads        bool   // serves reads now
 	ReadsWhy     string // why not
 	BannedUntil  time.Time
-	Lag          trail.Lag // as of Last
+	Lag          walhistory.Lag // as of Last
 	// ExceedsMaxLag is set if Lag is beyond max_lag_time or max_lag_bytes.
 	ExceedsMaxLag bool
 	// HasLoginOfURL says that the monitor's login comes from a URL.
@@ -119,7 +119,7 @@ type HostRow struct {
 type Transition struct {
 	At      time.Time
 	Epoch   uint64
-	Kind    string // fleet, switchover, view, state, doubt, doubt over, demoted, conflict, conflict over, hold, hold over, barred, bar lifted, accept, acknowledge, foreign, disagreement, outranked, outrun, silent, forget, hosts, source, and those of trail.go
+	Kind    string // fleet, switchover, view, state, doubt, doubt over, demoted, conflict, conflict over, hold, hold over, barred, bar lifted, accept, acknowledge, foreign, disagreement, outranked, outrun, silent, forget, hosts, source, and those of logwalevents.go
 	Host    string
 	Elected string
 	State   health.State
@@ -134,7 +134,7 @@ type Counts struct {
 	States    [3]uint64 // entered, by health.State
 	Forgets   uint64
 	Restarts  uint64 // of the actor
-	// LostTails are failovers that may have lost acknowledged commits, LostBytes their WAL, and LostSince is trail.Tail.Since of the last one.
+	// LostTails are failovers that may have lost acknowledged commits, LostBytes their WAL, and LostSince is walhistory.LostTail.Since of the last one.
 	LostTails, LostBytes uint64
 	LostSince            time.Time
 }

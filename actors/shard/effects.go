@@ -128,20 +128,20 @@ func (a *decider) finish(now time.Time) {
 		a.replaceHosts(now, "a host name no longer resolves to one of its addresses")
 	}
 	a.endPause(now, a.mem.pause.over(now, a.election.View()))
-	a.rest.look(now, a.cfg.Shard, &a.monitors)
+	a.rest.recordLocalActivity(now, a.cfg.Shard, &a.monitors)
 	a.feedJudge(now)
 	a.sources.finish()
 	a.feedProof(now)
 	a.mem.stood = a.mem.stood && a.election.View().Elected == ""
-	a.mem.trail.Elected(a.election.Last(a.election.View().Elected))
-	a.remember(now)
-	a.setPace(now)
+	a.mem.trail.ObserveElected(a.election.Last(a.election.View().Elected))
+	a.collectIntoRecord(now)
+	a.updateProbeIntervals(now)
 	if a.stale || a.explainer().needed() { // explanations have ages
 		a.publish(now)
 		a.stale = false
 	}
-	tellTrail(a, now)
-	a.mem.holdStart.note(a.election)
+	logWALEvents(a, now)
+	a.mem.holdStart.update(a.election)
 	a.shareLostCommits(now)
 	// Behind the view: a lane that sees the doubt over also sees who is elected, and never grants on the old view without it.
 	if _, doubted := a.election.InDoubt(); !doubted && a.cfg.Shard.doubted.Load() {
@@ -149,8 +149,9 @@ func (a *decider) finish(now time.Time) {
 	}
 	// Behind the view as well: a slow disk must not keep lanes from a new primary. What the file does not hold yet when the
 	// process dies is learnt anew from the hosts.
-	a.save(now)
+	a.saveStateIfDue(now)
 	a.cfg.Shard.setRecord(a.mem.record)
+	a.cfg.Shard.setUnjudgedClaims(a.mem.peers.judge.Unjudged())
 	a.arm(now)
 }
 
@@ -173,8 +174,8 @@ func (a *decider) ticked(now time.Time) {
 		a.watchNames()
 	}
 	a.reconcileMonitors(now)
-	a.tellMarking() // A host may have gone.
-	a.namesakes.compare(a, now)
+	a.publishLivenessLockStatus() // A host may have gone.
+	a.namesakes.startDueChecks(a, now)
 	a.sources.reconcile()
 	a.stale = true // bans end, and answers age
 }
@@ -191,7 +192,7 @@ func (a *decider) arm(now time.Time) {
 	if ttl := a.mem.settings.Election.TTL; ttl > 0 {
 		next = now.Add(min(tickEvery, ttl/beatsPerTTL)) // see Shard.Current
 	}
-	if a.rest.quiet {
+	if a.rest.mayProbeSlowly {
 		next = monitor.Gather(next, next.Sub(now))
 	}
 	sooner := func(t time.Time) {
@@ -201,12 +202,12 @@ func (a *decider) arm(now time.Time) {
 	}
 	sooner(a.election.Next())
 	sooner(a.health.Next())
-	sooner(a.rest.next())
+	sooner(a.rest.wakeDeadline())
 	if a.mem.pause.active() {
 		sooner(a.mem.pause.until)
 	}
-	if a.pacer.writeWaits(now) {
-		sooner(a.pacer.waited.Add(waitKept))
+	if a.pacer.isWriteWaiting(now) {
+		sooner(a.pacer.lastWriteWaitAt.Add(writeWaitTTL))
 	}
 	for _, w := range a.monitors.hosts {
 		if w.banned(now) {

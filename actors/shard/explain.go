@@ -75,17 +75,17 @@ func (e explainer) hint(rows []election.HostRow) (string, HintTopic) {
 	switch v := e.election.View(); {
 	case e.clusterHint() != "":
 		return e.clusterHint(), ""
-	case e.conflict && !e.election.Held().Contested():
-		return conflictHint(rows), ""
-	case e.election.Held().Candidate != "":
-		return e.holdHint(e.election.Held()), HintOfHold
+	case e.conflict && !e.election.WriteHoldStatus().OldPrimaryStillWrites():
+		return twoWritersHint(rows), ""
+	case e.election.WriteHoldStatus().Candidate != "":
+		return e.holdHint(e.election.WriteHoldStatus()), HintOfHold
 	case missing(v, rows):
 		return fmt.Sprintf("Another member sees timeline %d at a host that this member does not list. Add %s to hosts and RELOAD. "+
 			"If that server is gone for good, run FORGET %s on the admin console."+forgetWarning, v.Floor.Timeline, v.Claim.Host, e.shard), HintOfOthersPrimary
 	case e.election.BehindFloor() && v.Floor.Timeline > v.Own:
 		return fmt.Sprintf("Another member sees or saw a primary on a later timeline: check this member's network connection to %[1]s. %[3]s "+
 			"If %[1]s is gone for good or was promoted by mistake, run FORGET %[2]s on the admin console."+forgetWarning,
-			v.Claim.Host, e.shard, describeRefused(v, refusedWriters(rows))), HintOfOthersPrimary
+			v.Claim.Host, e.shard, describeRefusedWriters(v, refusedWriters(rows))), HintOfOthersPrimary
 	}
 	return e.serverHint(rows), ""
 }
@@ -96,7 +96,7 @@ func (e explainer) clusterHint() string {
 	case otherCluster:
 		return fmt.Sprintf("Member %s writes to %s, which belongs to another cluster than this member's servers. Give all members the same hosts "+
 			"and system_identifier, and RELOAD. If writes still wait then, run FORGET %s on the admin console.", seat.Member, seat.Host, e.shard)
-	case e.election.MissedCutover():
+	case e.election.MissedClusterCutover():
 		return fmt.Sprintf("This member was absent when its fleet moved to another cluster. Give it the hosts and system_identifier of the other "+
 			"members, and RELOAD. If writes still wait then, run FORGET %s on the admin console.", e.shard)
 	case e.election.FindsAnotherCluster():

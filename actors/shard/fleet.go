@@ -7,7 +7,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/shard/election"
-	"fencepost/actors/shard/known"
+	"fencepost/actors/shard/shardstate"
 	"fencepost/cluster"
 	"fencepost/cluster/evidence"
 	"fencepost/internal/role"
@@ -25,11 +25,11 @@ type peers struct {
 	claimed      map[role.Host]claimed // told to the others: who was seen on the floor
 	hasNewClaims bool                  // the judge may have adopted claims that the record lacks
 	judges       bool                  // there is something of others to judge
-	lacksMark    bool                  // what the fleet was told last; see tellMarking
+	lacksMark    bool                  // what the fleet was told last; see publishLivenessLockStatus
 
 	ownOrderAt    time.Time // when the last FORGET was given on this member's own console
 	tookOverAt    time.Time // when another member's generation was last adopted
-	barsPublished time.Time // see publishSilentBars
+	barsPublished time.Time // see publishUnreachableBans
 }
 
 // published is what the others were told of a host last.
@@ -44,13 +44,13 @@ type published struct {
 type conclusions struct {
 	seat    uint64
 	idle    bool
-	opinion role.Opinion
+	opinion role.SendingMemberConclusions
 }
 
 func (a *decider) conclusionsAbout(o role.Observation) conclusions {
-	opinion := a.election.Opinion(o)
+	opinion := a.election.AssessmentForPeers(o)
 	opinion.Fork = a.forkToPublish(o.Host, o.SystemID)
-	return conclusions{seatOf(a.election.View(), o.Host), a.rest.idle, opinion}
+	return conclusions{seatOf(a.election.View(), o.Host), a.rest.reportsIdle, opinion}
 }
 
 // claimed is the last claim that the others were told about a host.
@@ -75,28 +75,28 @@ func (a *decider) joinFleet(now time.Time) {
 	}
 	subscribe := &cluster.Subscribe{Shard: a.cfg.Shard.Name, To: a.ctx.Self(), Generation: a.mem.record.Generation}
 	for _, c := range a.mem.record.Claims {
-		if claim, ok := c.Evidence(subscribe.Shard, now); ok {
+		if claim, ok := c.ToGossip(subscribe.Shard, now); ok {
 			subscribe.Claims = append(subscribe.Claims, claim.Record)
 		}
 	}
-	for _, member := range a.mem.record.Members.Values() {
+	for _, member := range a.mem.record.MemberAddrs.Values() {
 		subscribe.Members = append(subscribe.Members, member.AddrPort)
 	}
-	for _, absentee := range a.mem.record.Missing.Values() {
-		if entry, ok := absentee.Entry(now); ok {
+	for _, absentee := range a.mem.record.MissingMembers.Values() {
+		if entry, ok := absentee.ToRosterEntry(now); ok {
 			subscribe.Missing = append(subscribe.Missing, entry)
 		}
 	}
 	a.ctx.Send(a.cfg.Fleet, subscribe)
-	a.repeatForget(now)
+	a.rebroadcastLastForget(now)
 	a.feedJudge(now)
 }
 
 // adopted are the claims that raise the floor of a cluster here.
-func (p *peers) adopted(cluster uint64) (claims []known.Claim) {
-	for _, c := range p.judge.Adopted(known.MaxClaims) {
+func (p *peers) adopted(cluster uint64) (claims []shardstate.FloorClaim) {
+	for _, c := range p.judge.Adopted(shardstate.MaxFloorClaims) {
 		if c.Record.Floor.SystemID == cluster {
-			claims = append(claims, known.ClaimOf(c))
+			claims = append(claims, shardstate.FloorClaimFromGossip(c))
 		}
 	}
 	return claims
@@ -108,7 +108,7 @@ func (a *decider) feedJudge(now time.Time) {
 		return
 	}
 	v := a.election.View()
-	a.judge(now, evidence.Decided{Elected: v.Elected, Floor: v.Floor, Silence: a.mem.settings.Election.SeatTTL(), Seat: v.Seat, Standing: a.election.Standing()})
+	a.judge(now, evidence.Decided{Elected: v.Elected, Floor: v.Floor, Silence: a.mem.settings.Election.SeatTTL(), Seat: v.Seat, Standing: a.election.IdentityConfidence()})
 	for _, h := range a.list {
 		o := a.election.Last(h.Host)
 		if !o.Asked.IsZero() && a.mem.peers.published[h.Host].conclusions != a.conclusionsAbout(o) {
@@ -118,7 +118,7 @@ func (a *decider) feedJudge(now time.Time) {
 	if a.cfg.Fleet == nil {
 		return
 	}
-	a.publishSilentBars(now)
+	a.publishUnreachableBans(now)
 	for _, c := range a.mem.peers.unclaimed(a.election) {
 		c.Shard = a.cfg.Shard.Name
 		a.ctx.Send(a.cfg.Fleet, c)
@@ -145,7 +145,7 @@ func (p *peers) unclaimed(m *election.Machine) (news []*cluster.PublishFloorClai
 		}
 	}
 	seen := false
-	for o := range m.OnFloor() {
+	for o := range m.FloorObservations() {
 		seen = true
 		claim(o.Host, o.Asked, o.Started)
 	}
@@ -157,7 +157,7 @@ func (p *peers) unclaimed(m *election.Machine) (news []*cluster.PublishFloorClai
 
 // unclaimedInDispute is unclaimed for a member whose hosts belong to different clusters. Each claim names its own cluster.
 func (p *peers) unclaimedInDispute(m *election.Machine) (news []*cluster.PublishFloorClaim) {
-	for _, o := range m.PromotionsInDispute() {
+	for _, o := range m.MixedClusterPromotions() {
 		floor := role.Floor{SystemID: o.SystemID, Generation: m.View().Floor.Generation, Timeline: o.Timeline}
 		if last := p.claimed[o.Host]; last.floor == floor && last.started.Equal(o.Started) {
 			continue
@@ -194,7 +194,7 @@ func (a *decider) vacateRemovedSeat(list hostList) {
 	if a.cfg.Fleet == nil || elected == "" || list.has(elected) {
 		return
 	}
-	opinion := role.Opinion{Standing: a.election.Standing()}
+	opinion := role.SendingMemberConclusions{Confidence: a.election.IdentityConfidence()}
 	a.ctx.Send(a.cfg.Fleet, &cluster.Publish{Shard: a.cfg.Shard.Name, Observation: a.election.Last(elected), Opinion: opinion})
 }
 
@@ -226,8 +226,8 @@ func (a *decider) judge(now time.Time, e evidence.Event) {
 			a.mem.peers.seat = election.Seat(e)
 			a.elect(now, now, a.mem.peers.seat)
 		case evidence.Objection:
-			server := election.Copy{Host: e.Host, SystemID: e.SystemID, Timeline: e.Timeline}
-			a.elect(now, now, election.PeerObjects{Copy: server, Objection: e.Objection, Member: e.Member, At: e.At, Remembered: e.Remembered})
+			server := election.WritableServerID{Host: e.Host, SystemID: e.SystemID, Timeline: e.Timeline}
+			a.elect(now, now, election.PeerObjects{WritableServerID: server, Objection: e.Objection, Member: e.Member, At: e.At, Remembered: e.Remembered})
 		case evidence.FleetAgrees:
 			a.elect(now, now, election.FleetAgrees{})
 		case evidence.Isolated:
@@ -239,7 +239,7 @@ func (a *decider) judge(now time.Time, e evidence.Event) {
 			a.elect(now, now, election.TakeOver{Generation: e.Generation})
 		case evidence.Forget:
 			a.mem.history.counts.Forgets++
-			a.mem.trail.ForgetWriters()
+			a.mem.trail.ClearForkedWriterFlags()
 			clear(a.mem.peers.claimed) // what the others were told before the order may be void for them: tell it again
 			a.logTransition(now, zerolog.WarnLevel, "forget", "", "FORGET: the system identifier and highest timeline were cleared; what was observed after the command is kept")
 			a.elect(now, now, election.Forget{Generation: e.Generation, At: e.At, Relayed: !e.At.Equal(a.mem.peers.ownOrderAt)})
@@ -254,20 +254,20 @@ const maxMembers = 64
 
 // hearMembers takes in that others have come or gone. The last one's address is kept, so that a later process looks for it.
 func (a *decider) hearMembers(now time.Time, m *cluster.Members) {
-	var present []known.Member
+	var present []shardstate.MemberAddr
 	for _, addr := range m.Addrs[:min(len(m.Addrs), maxMembers)] {
-		present = append(present, known.Member{AddrPort: addr})
+		present = append(present, shardstate.MemberAddr{AddrPort: addr})
 	}
-	var missing []known.Absentee
+	var missing []shardstate.MissingMember
 	for _, entry := range m.Missing[:min(len(m.Missing), maxMembers)] {
-		missing = append(missing, known.AbsenteeOf(entry))
+		missing = append(missing, shardstate.MissingMemberFromRoster(entry))
 	}
 	r := a.mem.record
-	r.Missing.Replace(now, missing)
+	r.MissingMembers.Replace(now, missing)
 	if present != nil {
-		r.Members.Replace(now, present)
+		r.MemberAddrs.Replace(now, present)
 	}
-	a.learn(now, election.Learnt{Record: r})
+	a.mergeRecord(now, election.Learnt{Record: r})
 	a.judge(now, evidence.MembersHeard{Heard: len(m.Addrs) + 1, Quorum: m.Quorum, TTL: a.mem.settings.Election.TTL})
 }
 

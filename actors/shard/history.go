@@ -9,8 +9,8 @@ import (
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/health"
 	"fencepost/actors/shard/story"
+	"fencepost/internal/loglimit"
 	"fencepost/internal/role"
-	"fencepost/internal/seldom"
 )
 
 // keptTransitions is how many are kept for the console.
@@ -70,14 +70,14 @@ func (a *decider) noteEndOfStart(now time.Time, rows []election.HostRow) {
 		return
 	}
 	h.hasStarted = true
-	if slices.ContainsFunc(rows, func(r election.HostRow) bool { return r.Role != election.Replica }) {
+	if slices.ContainsFunc(rows, func(r election.HostRow) bool { return r.Role != election.RoleReplica }) {
 		a.logTransition(now, zerolog.WarnLevel, "view", "", a.election.Explain(now).Tell(now))
 	}
 }
 
 // logBug logs an event that no machine expects, at most once a minute.
-func logBug(r *seldom.Line, now time.Time, log zerolog.Logger, what string) {
-	if count, due := r.Due(now); due {
+func logBug(r *loglimit.Limiter, now time.Time, log zerolog.Logger, what string) {
+	if count, due := r.ShouldLog(now); due {
 		log.Error().Str("what", what).Int("count", count).Msg("shard: unexpected event; assumed unsafe")
 	}
 }

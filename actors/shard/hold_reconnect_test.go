@@ -10,7 +10,7 @@ import (
 // The old primary has one second to show that it still takes writes. A new login could use that up, and the promoted server would be elected.
 func TestOldPrimaryKeepsItsConnectionUntilItHasAnswered(t *testing.T) {
 	s := settings(hostA, hostB)
-	s.Election.OnPromotion = election.Hold
+	s.Election.OnPromotion = election.HoldOnPromotion
 	inPlace(t, s, func(p *place) {
 		p.healthy()
 		underWay := primary(hostA, 1)

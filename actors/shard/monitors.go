@@ -25,7 +25,7 @@ type watched struct {
 	late  bool         // a probe has had no answer for long
 	code  string
 	err   string
-	cause monitor.Cause
+	cause monitor.FailureCause
 	up    bool // the monitor's connection is counted
 	mode  monitor.Mode
 	// standby: its last answer said that it is in recovery, perhaps to the actor before a restart.
@@ -34,7 +34,7 @@ type watched struct {
 	// detached: by that answer it has no receiver, and nothing to replay.
 	detached  bool
 	asked     time.Time // when that answer was asked for
-	probePace Pace
+	probePace ProbeLatencyTrend
 	rests     bool // it is asked seldom, or has not answered since it was: see rest
 	// refusedBesideLiving is set when the monitor's reconnect was refused while other connections to the host lived, until it is answered again.
 	refusedBesideLiving bool
@@ -45,7 +45,7 @@ type watched struct {
 
 // noteError takes the monitor's latest error, or nil.
 func (w *watched) noteError(now time.Time, code string, err error) {
-	w.code, w.err, w.cause = code, "", monitor.CauseOf(err, now)
+	w.code, w.err, w.cause = code, "", monitor.ClassifyFailure(err, now)
 	if err != nil {
 		w.err = err.Error()
 	}
@@ -177,7 +177,7 @@ func (m *monitors) ban(now time.Time, h, elected role.Host) bool {
 // the monitor in, may be the primary all the same.
 func (m *monitors) candidates(list hostList, elected role.Host) (hosts []string) {
 	for _, c := range list {
-		if w := m.hosts[c.Host]; c.Host != elected && c.Role != election.Replica && w != nil && (w.kind == monitor.Rejected || w.kind == monitor.Senseless) {
+		if w := m.hosts[c.Host]; c.Host != elected && c.Role != election.RoleReplica && w != nil && (w.kind == monitor.Rejected || w.kind == monitor.Senseless) {
 			hosts = append(hosts, string(c.Host))
 		}
 	}
@@ -220,8 +220,8 @@ func (a *decider) reconcileMonitors(now time.Time) {
 	}
 	a.monitors.order = list
 	login := a.mem.settings.login()
-	for _, c := range list.first() {
-		if a.mem.settings.namesMatter() {
+	for _, c := range list.uniqueHosts() {
+		if a.mem.settings.maySendTLSServerName() {
 			login.serverName = c.Name
 		}
 		w := hosts[c.Host]

@@ -41,7 +41,7 @@ func address(addr string) (role.Host, bool) {
 // name.
 func named(s HostSetting) bool {
 	_, fixed := address(s.Addr)
-	return !fixed && s.Role != election.Any
+	return !fixed && s.Role != election.RoleAny
 }
 
 // standIn reports whether a host of the list is a name without an address.
@@ -57,22 +57,22 @@ func (l hostList) has(h role.Host) bool {
 }
 
 // roleOf is a host's role; Auto for one that is not in the list.
-func (l hostList) roleOf(h role.Host) election.Role {
+func (l hostList) roleOf(h role.Host) election.HostRole {
 	if i := slices.IndexFunc(l, func(c election.HostConfig) bool { return c.Host == h }); i >= 0 {
 		return l[i].Role
 	}
-	return election.Auto
+	return election.RoleAuto
 }
 
 // voters are the hosts that raise the floor, and the replicas, for the judge.
 func (l hostList) voters() (e evidence.Hosts) {
 	for _, h := range l {
 		switch h.Role {
-		case election.Auto, election.Primary:
+		case election.RoleAuto, election.RolePrimary:
 			e.List = append(e.List, h.Host)
-		case election.Replica:
+		case election.RoleReplica:
 			e.Replicas = append(e.Replicas, h.Host)
-		case election.Any:
+		case election.RoleAny:
 		}
 	}
 	return e
@@ -92,8 +92,8 @@ type addresses struct {
 	gone     map[role.Host]string // the elected host's address that its name, the value, does not have any more
 	errs     map[string]error     // of the names that do not resolve
 
-	apart     map[string]bool     // names that are dialled as such (namesakes.go)
-	instances map[string][]string // of each cluster endpoint (instances.go)
+	apart     map[string]bool     // names that are dialled as such (hostaliases.go)
+	instances map[string][]string // of each cluster endpoint (aurorainstances.go)
 }
 
 func newAddresses() addresses {
@@ -138,7 +138,7 @@ func (n *addresses) keeping(old hostList, settings []HostSetting) hostList {
 	list := n.hosts(settings)
 	if slices.ContainsFunc(settings, func(s HostSetting) bool { return named(s) && n.resolved[s.Addr] == nil && n.errs[s.Addr] == nil }) {
 		for _, h := range old {
-			if h.Role != election.Any && !standIn(h) && !list.has(h.Host) {
+			if h.Role != election.RoleAny && !standIn(h) && !list.has(h.Host) {
 				list = append(list, h)
 			}
 		}
@@ -170,7 +170,7 @@ func keepOnly[V any](known map[string]V, names []string) {
 }
 
 // hosts are those of the settings, and those that were found through them.
-func (m *memory) hosts() []HostSetting { return m.addresses.withInstances(&m.settings) }
+func (m *memory) hosts() []HostSetting { return m.addresses.hostsWithAuroraInstances(&m.settings) }
 
 // resolve records the addresses of a name, and returns what the election has to know of them.
 func (n *addresses) resolve(settings []HostSetting, m *monitor.Resolved, elected role.Host) (events []election.Event) {
@@ -223,7 +223,7 @@ func (a *decider) resolved(now time.Time, m *monitor.Resolved) {
 		a.elect(now, now, e)
 	}
 	a.replaceHosts(now, m.Name+" resolves to different addresses")
-	a.namesakes.compare(a, now)
+	a.namesakes.startDueChecks(a, now)
 	a.stale = true
 }
 

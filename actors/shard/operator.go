@@ -53,7 +53,7 @@ func (a *decider) describe(now time.Time) Row {
 		Name: a.cfg.Shard.Name, View: v, Floor: a.election.View().Floor,
 		State: a.health.State(), StateReason: a.health.Reason(), StateSince: a.health.Since(),
 		Connections: open, Transitions: slices.Clone(a.mem.history.transitions), Counts: a.mem.history.counts, Stories: &a.cfg.Shard.Stories,
-		Sources: a.mem.notices.rules.Rows(now), Held: a.election.Held(), HoldStart: a.mem.holdStart, LostCommits: a.mem.record.Lost.Unacknowledged(),
+		Sources: a.mem.notices.rules.Rows(now), Held: a.election.WriteHoldStatus(), HoldStart: a.mem.holdStart, LostCommits: a.mem.record.LostCommits.Unacknowledged(),
 	}
 	row.Questions.Primary, row.Questions.Standbys = a.cfg.Shard.Questions.Primary.Load(), a.cfg.Shard.Questions.Standbys.Load()
 	if doubted {
@@ -63,7 +63,7 @@ func (a *decider) describe(now time.Time) Row {
 	row.SignOfLife = a.signOfLife(now)
 	why, _ := a.reads().objections(now, rows)
 	for i, h := range rows {
-		r := HostRow{HostRow: h, ReadsWhy: why[i], Lag: a.mem.trail.Lag(h.Last), HasLoginOfURL: a.mem.settings.HasLoginOfURL}
+		r := HostRow{HostRow: h, ReadsWhy: why[i], Lag: a.mem.trail.StandbyLag(h.Last), HasLoginOfURL: a.mem.settings.HasLoginOfURL}
 		r.Reads = r.ReadsWhy == ""
 		r.ExceedsMaxLag = a.reads().lagObjection(r.Lag) != ""
 		if w := a.monitors.hosts[h.Host]; w != nil {
@@ -76,7 +76,7 @@ func (a *decider) describe(now time.Time) Row {
 		if err := a.mem.addresses.errs[h.Name]; err != nil && r.MonitorErr == "" {
 			r.MonitorErr = err.Error()
 			if standIn(election.HostConfig{Host: h.Host, Name: h.Name, Role: h.Role}) {
-				r.MonitorCause = monitor.NoAddress
+				r.MonitorCause = monitor.DNSLookupFailed
 			}
 		}
 		row.Hosts = append(row.Hosts, r)

@@ -8,7 +8,7 @@ import (
 
 	"fencepost/actors/monitor"
 	"fencepost/actors/shard/election"
-	"fencepost/actors/shard/trail"
+	"fencepost/actors/shard/walhistory"
 	"fencepost/internal/role"
 )
 
@@ -44,7 +44,7 @@ type reads struct {
 	hosts    map[role.Host]*watched
 	before   []string // those that served before
 	sources  *sources
-	trail    *trail.Trail
+	trail    *walhistory.History
 	primary  bool // one is elected
 }
 
@@ -77,7 +77,7 @@ func (s reads) objection(now time.Time, row election.HostRow) string {
 	case last.Verdict != role.InRecovery:
 		return "it is not in recovery"
 	}
-	lag := s.trail.Lag(last)
+	lag := s.trail.StandbyLag(last)
 	if s.primary && lag.Astray != "" {
 		return lag.Astray
 	}
@@ -85,7 +85,7 @@ func (s reads) objection(now time.Time, row election.HostRow) string {
 }
 
 // lagObjection says which limit of the settings a lag exceeds; "" for none.
-func (s reads) lagObjection(lag trail.Lag) string {
+func (s reads) lagObjection(lag walhistory.Lag) string {
 	switch {
 	case s.settings.MaxLagTime > 0 && lag.TimeKnown && lag.Time > s.settings.MaxLagTime:
 		return fmt.Sprintf("it lags %v (max_lag_time)", lag.Time.Round(time.Millisecond))
@@ -182,7 +182,7 @@ func (s reads) contested(rows []election.HostRow, primary role.Observation) bool
 		}
 		if o.Asked.IsZero() { // an earlier process or another member may have seen it
 			fork := s.trail.ForkOf(r.Host, primary.SystemID)
-			return fork.StillWrites && fork.Timeline == primary.Timeline
+			return fork.MayStillWrite && fork.Timeline == primary.Timeline
 		}
 		hasSameTimeline := o.Timeline != 0 && o.Timeline == primary.Timeline
 		return o.Verdict.OutOfRecovery() && hasSameTimeline && !o.SameServer(primary)
@@ -193,7 +193,7 @@ func (s reads) contested(rows []election.HostRow, primary role.Observation) bool
 func promoted(rows []election.HostRow, before []string) (hosts []string) {
 	for _, row := range rows {
 		// FORGET and a standstill drop all answers. A host that hangs gives no new one, and its readers must still be moved.
-		awaitsAnswer := row.Last.Asked.IsZero() && row.Role != election.Any
+		awaitsAnswer := row.Last.Asked.IsZero() && row.Role != election.RoleAny
 		wasPromoted := awaitsAnswer && slices.Contains(before, string(row.Host))
 		if row.Last.Verdict.OutOfRecovery() || wasPromoted {
 			hosts = append(hosts, string(row.Host))

@@ -61,7 +61,7 @@ func TestBothActorsAnswerEveryRequest(t *testing.T) {
 	})
 }
 
-// isAnswered sends a request. It is also true for one without a field Reply, which expects no answer.
+// isResponding sends a request. It is also true for one without a field Reply, which expects no answer.
 func isAnswered(p *place, request any) bool {
 	field := reflect.ValueOf(request).Elem().FieldByName("Reply")
 	if !field.IsValid() {

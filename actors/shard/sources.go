@@ -115,7 +115,7 @@ func (s *sources) named(now time.Time, m *source.Named) {
 	}
 	if m.Reply != nil {
 		if a.mem.settings.StateFile != "" {
-			receipt.Keeping = a.mem.keeper.next()
+			receipt.Keeping = a.mem.keeper.nextSave()
 		}
 		m.Reply <- receipt
 	}

@@ -27,22 +27,22 @@ func TestWhichPromotedServerIsStale(t *testing.T) {
 		}
 	}
 	for name, c := range map[string]struct {
-		policy  election.OnPromotion
+		policy  election.PromotionPolicy
 		history func(*place)
 		want    string
 	}{
-		"it lacks the moment of its promotion": {election.Hold, lagsFor(300 * time.Millisecond), hostB},
-		"it lacks a second":                    {election.Hold, lagsFor(time.Second), ""},
-		"it lacks a second, and is followed":   {election.Follow, lagsFor(time.Second), hostB},
-		"it was cut off, and the primary shows the commits only later": {election.Hold, func(p *place) {
+		"it lacks the moment of its promotion": {election.HoldOnPromotion, lagsFor(300 * time.Millisecond), hostB},
+		"it lacks a second":                    {election.HoldOnPromotion, lagsFor(time.Second), ""},
+		"it lacks a second, and is followed":   {election.FollowPromotion, lagsFor(time.Second), hostB},
+		"it was cut off, and the primary shows the commits only later": {election.HoldOnPromotion, func(p *place) {
 			healthy(p)
 			p.beats(time.Second, func(uint64) []role.Observation { return []role.Observation{before(), cutOff()} })
 		}, ""},
-		"it was promoted while Fencepost was down": {election.Hold, func(p *place) {
+		"it was promoted while Fencepost was down": {election.HoldOnPromotion, func(p *place) {
 			healthy(p)
 			p.reopen()
 		}, ""},
-		"it was promoted before the first start": {election.Hold, func(*place) {}, ""},
+		"it was promoted before the first start": {election.HoldOnPromotion, func(*place) {}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := holding(t, hostA, hostB)

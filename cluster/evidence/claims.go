@@ -54,7 +54,7 @@ func (j *Judge) voidBefore(at time.Time) {
 		j.ordered = at
 	}
 	j.claims = slices.DeleteFunc(j.claims, func(c *claim) bool { return !c.Record.At.After(at) })
-	j.choices = slices.DeleteFunc(j.choices, func(c *choice) bool { return !c.seatedAt.After(at) })
+	j.choices = slices.DeleteFunc(j.choices, func(c *peerCluster) bool { return !c.primaryReportedAt.After(at) })
 }
 
 // settleClaims adopts what can be judged now, and says which claim makes the floor, if that is new. It runs after every event: the
@@ -124,4 +124,15 @@ func (j *Judge) Adopted(most int) (kept []FloorClaim) {
 		}
 	}
 	return kept
+}
+
+// Unjudged returns the claims that wait for the shard to learn its system identifier. It returns nil once the identifier is known.
+func (j *Judge) Unjudged() (waiting []FloorClaim) {
+	if j.floor.SystemID != 0 {
+		return nil
+	}
+	for _, c := range j.claims {
+		waiting = append(waiting, c.FloorClaim)
+	}
+	return waiting
 }

@@ -149,15 +149,15 @@ func encodeBody(b []byte, r Record) []byte {
 	if r.Idle {
 		idle = 1
 	}
-	b = append(b, idle, byte(r.Opinion.Objection), byte(r.Opinion.Standing))
+	b = append(b, idle, byte(r.Opinion.Objection), byte(r.Opinion.Confidence))
 	return appendFork(b, r.Opinion.Fork)
 }
 
-func appendFork(b []byte, f role.Fork) []byte {
-	b = binary.BigEndian.AppendUint64(b, f.Position)
+func appendFork(b []byte, f role.DivergedWALRecord) []byte {
+	b = binary.BigEndian.AppendUint64(b, f.LSN)
 	b = binary.BigEndian.AppendUint32(b, f.Timeline)
 	b = binary.BigEndian.AppendUint64(b, uint64(f.StartedMicros))
-	if f.StillWrites {
+	if f.MayStillWrite {
 		return append(b, 1)
 	}
 	return append(b, 0)
@@ -174,7 +174,7 @@ func (r Record) CopyOf(own Record) bool {
 // in the middle or of another version counting as one. now is when the message arrived. It keeps nothing of b.
 func Decode(b []byte, now time.Time, take func(Record)) (skipped int) {
 	isWhole := eachRecord(b, func(kind Kind, body []byte) {
-		if isAnnex(kind, body) {
+		if isExtraPayloadRecord(kind, body) {
 			return
 		}
 		r, err := decodeRecord(kind, body, now)
@@ -274,10 +274,10 @@ func decodeBody(kind Kind, b []byte, now time.Time, age uint32) (Record, error) 
 		r.Idle = len(in.b) >= idleLength && in.u8() == 1
 	}
 	if len(in.b) >= opinionLength {
-		r.Opinion = role.Opinion{Objection: role.Objection(in.u8()), Standing: role.Standing(in.u8())}
+		r.Opinion = role.SendingMemberConclusions{Objection: role.WriteRefusalReason(in.u8()), Confidence: role.ClusterChoiceConfidence(in.u8())}
 	}
 	if len(in.b) >= forkLength {
-		r.Opinion.Fork = role.Fork{Position: in.u64(), Timeline: in.u32(), StartedMicros: int64(in.u64()), StillWrites: in.u8() == 1}
+		r.Opinion.Fork = role.DivergedWALRecord{LSN: in.u64(), Timeline: in.u32(), StartedMicros: int64(in.u64()), MayStillWrite: in.u8() == 1}
 	}
 	if flags&^knownFlags != 0 {
 		return r, errors.New("flags that are not known")

@@ -26,7 +26,7 @@ func TestEncodingIsFixedWidthAndExact(t *testing.T) {
 		t.Errorf("source %s, seat %d", r.Observation.Source, r.Seat)
 	}
 	r.Idle = true
-	r.Opinion.Fork = role.Fork{Position: 1 << 40, Timeline: 2, StartedMicros: 77, StillWrites: true}
+	r.Opinion.Fork = role.DivergedWALRecord{LSN: 1 << 40, Timeline: 2, StartedMicros: 77, MayStillWrite: true}
 	b := Append(Header(), epoch.Add(time.Second), r)
 	if len(b) != 1+Length(Observed) || Length(Observed) != MaxRecordLength {
 		t.Errorf("%d bytes", len(b))

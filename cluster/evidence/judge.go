@@ -23,10 +23,10 @@ type Judge struct {
 	seats    []seat
 	silence  time.Duration // of Decided
 	seat     Seat          // the last effect of that type
-	choices  []*choice
-	ownSeat  uint64        // of Decided
-	standing role.Standing // of Decided
-	objected bool          // some member has objected to a host, so that the end of an objection is worth passing on
+	choices  []*peerCluster
+	ownSeat  uint64                       // of Decided
+	standing role.ClusterChoiceConfidence // of Decided
+	objected bool                         // some member has objected to a host, so that the end of an objection is worth passing on
 	effects  []Effect
 
 	isolation isolation
@@ -54,7 +54,7 @@ func (j *Judge) Step(now time.Time, ev Event) []Effect {
 	case OwnObserved:
 		j.ownObserved(e.Observation)
 	case PeerObserved:
-		j.keepChoice(e)
+		j.recordPeerCluster(e)
 		j.passObjection(e)
 		j.peerObserved(e)
 	case FloorClaim:
@@ -124,7 +124,7 @@ func (j *Judge) decided(e Decided) {
 func (j *Judge) takeOver(generation uint64) {
 	if generation > j.floor.Generation {
 		// That the others served this member's cluster before the FORGET does not show that they still do.
-		j.choices = slices.DeleteFunc(j.choices, j.vouches)
+		j.choices = slices.DeleteFunc(j.choices, j.peerConfirmsOurCluster)
 		j.emit(TakeOver{generation})
 	}
 }
@@ -195,8 +195,8 @@ func (j *Judge) passObjection(e PeerObserved) {
 	if r.Kind != Observed || !r.At.After(j.ordered) {
 		return
 	}
-	isBar := r.Opinion.Objection == role.Withdrawn || r.Opinion.Objection == role.LostConflict
-	remembered := o.Verdict == role.Unknown && isBar && !j.expired(r.At)
+	isBar := r.Opinion.Objection == role.PromotionWithdrawn || r.Opinion.Objection == role.DivergedCopy
+	remembered := o.Verdict == role.Unknown && isBar && !j.isReportExpired(r.At)
 	if o.Verdict != role.Writable && !remembered {
 		return
 	}

@@ -28,9 +28,9 @@ type (
 	Decided struct {
 		Elected  role.Host
 		Floor    role.Floor
-		Silence  time.Duration // the election ignores a seat of this age; 0: no limit
-		Seat     uint64        // the tag of the elected host (see Seat); 0: nobody is elected
-		Standing role.Standing // never role.Stopped
+		Silence  time.Duration                // the election ignores a seat of this age; 0: no limit
+		Seat     uint64                       // the tag of the elected host (see Seat); 0: nobody is elected
+		Standing role.ClusterChoiceConfidence // never role.YieldedToOtherCluster
 	}
 	// OwnObserved is an observation of the shard's own.
 	OwnObserved struct{ Observation role.Observation }
@@ -116,7 +116,7 @@ type (
 		Host      role.Host
 		SystemID  uint64
 		Timeline  uint32
-		Objection role.Objection
+		Objection role.WriteRefusalReason
 		Member    string
 		At        time.Time
 		// Remembered says that the server did not answer that member at that time. The objection is an older one.

@@ -41,7 +41,7 @@ func number(t *testing.T, s string) uint64 {
 	return n
 }
 
-var standings = map[string]role.Standing{"unconfirmed": role.Unconfirmed, "missed": role.MissedForget, "stopped": role.Stopped}
+var standings = map[string]role.ClusterChoiceConfidence{"unconfirmed": role.SystemIDUnconfirmed, "missed": role.MissedForget, "stopped": role.YieldedToOtherCluster}
 
 // option is the value of the word "key=value", or "".
 func option(words []string, key string) string {
@@ -112,9 +112,9 @@ func parseEvent(t *testing.T, now time.Time, line string, seq uint64) Event {
 		if !ok {
 			t.Fatalf("%s: cannot be told", line)
 		}
-		r.Opinion.Standing = standings[option(f, "standing")]
+		r.Opinion.Confidence = standings[option(f, "standing")]
 		if option(f, "objection") != "" {
-			r.Opinion.Objection = role.Objection(number(t, option(f, "objection")))
+			r.Opinion.Objection = role.WriteRefusalReason(number(t, option(f, "objection")))
 		}
 		return PeerObserved{r, f[1]}
 	case "claim", "kept":

@@ -19,7 +19,7 @@
 //	           --of a host that was not looked at yet, or writable--> a probe, likewise
 //	           --"could not reach it"--> nothing
 //	           --with an objection to a writable server--> passed on to the election
-//	           --of the member's primary, in another cluster that has the better claim (clusters.go)--> no primary here
+//	           --of the member's primary, in another cluster that has the better claim (yieldtopeercluster.go)--> no primary here
 //	a notice   --a member's source deposes the elected host, or names another--> doubt and a probe, likewise
 //
 // Nothing here grants anything.
@@ -141,7 +141,7 @@ type Record struct {
 	// of the other members' quick probes. Members of older versions never say so.
 	Idle bool
 	// Opinion of an Observed is what the observer has concluded besides. Members of older versions say nothing.
-	Opinion role.Opinion
+	Opinion role.SendingMemberConclusions
 	// Floor of a Claimed. Of a Generation and an Ordered, only Floor.Generation means something.
 	Floor role.Floor
 	// Started of a Claimed is when the server started, by its own clock; zero if unknown. Members of older versions, which

@@ -49,7 +49,7 @@ func (j *Judge) keepSeat(e PeerObserved) {
 
 // settleSeat says which seat binds this member, if that is new: one of a cluster to which it gives way, or the first one on its floor.
 func (j *Judge) settleSeat() {
-	next := j.settleChoices()
+	next := j.resolveClusterConflict()
 	if next.Host == "" {
 		next = j.firstSeat()
 	}
@@ -68,7 +68,7 @@ func (j *Judge) firstSeat() Seat {
 	var first *seat
 	for i := range j.seats {
 		s := &j.seats[i]
-		if j.expired(s.at) {
+		if j.isReportExpired(s.at) {
 			continue // the election would ignore it, and never hear of the next one
 		}
 		if s.seen.SystemID != j.floor.SystemID || s.seen.Timeline != j.floor.Timeline {

@@ -8,12 +8,12 @@ import (
 )
 
 // offer reads "primaries/standbys/closed", with a letter for each name.
-func offer(text string) Offer {
+func offer(text string) ServiceOffer {
 	var rows [][]string
 	for part := range strings.SplitSeq(text, "/") {
 		rows = append(rows, strings.Split(part, ""))
 	}
-	return ReadOffer(rows)
+	return DecodeServiceOffer(rows)
 }
 
 func TestDecide(t *testing.T) {
@@ -31,9 +31,9 @@ func TestDecide(t *testing.T) {
 		{"its answer is too short", "//", "a", false, false},
 		{"the primary is back", "a//", "a//", false, false},
 	} {
-		v := Decide(offer(c.own), []string{"a"}, []Neighbour{{"other", ReadOffer(offer(c.other).Rows())}})
-		sendsOn := v.Instead("a", "d") == "other"
-		if v.Unready != c.unready || sendsOn != c.sendsOn || v.Instead("b", "d") != "" {
+		v := Decide(offer(c.own), []string{"a"}, []Peer{{"other", DecodeServiceOffer(offer(c.other).EncodeRows())}})
+		sendsOn := v.AlternativeMemberFor("a", "d") == "other"
+		if v.Unready != c.unready || sendsOn != c.sendsOn || v.AlternativeMemberFor("b", "d") != "" {
 			t.Errorf("%s: %+v", c.name, v)
 		}
 	}
@@ -45,14 +45,14 @@ func FuzzFleetStaysReady(f *testing.F) {
 	f.Add("ab// bc// ac//")
 	f.Add("// a/a/d ab/a/ ab/a/ /b/ a")
 	f.Fuzz(func(t *testing.T, fleet string) {
-		var members []Neighbour
+		var members []Peer
 		for text := range strings.FieldsSeq(fleet[:min(len(fleet), 200)]) {
-			members = append(members, Neighbour{text, offer(text)})
+			members = append(members, Peer{text, offer(text)})
 		}
-		isUnready := func(m Neighbour) bool { return Decide(m.Offer, []string{"a", "b", "c"}, members).Unready }
+		isUnready := func(m Peer) bool { return Decide(m.ServiceOffer, []string{"a", "b", "c"}, members).Unready }
 		ready := slices.DeleteFunc(slices.Clone(members), isUnready)
 		for _, m := range members {
-			if !slices.ContainsFunc(ready, func(n Neighbour) bool { return n.covers(m.Offer) }) {
+			if !slices.ContainsFunc(ready, func(n Peer) bool { return n.covers(m.ServiceOffer) }) {
 				t.Fatalf("no ready member replaces %s", m.Name)
 			}
 		}
@@ -74,24 +74,24 @@ func TestWatch(t *testing.T) {
 		{"others lose it much later", "+oooooo..ooo+", "______X______", false},
 		{"two short losses", "+oooo+oooo+", "___________", false},
 	} {
-		var w Watch
+		var w LocalLossDetector
 		var got strings.Builder
-		loss := Loss{Shard: "a"}
+		loss := PrimaryLoss{Shard: "a"}
 		for i, event := range c.course {
 			now := time.Unix(int64(i), 0)
 			switch event {
 			case '.':
-				loss.SeenByOthers = time.Time{}
+				loss.SeenByOthersAt = time.Time{}
 			case 'o', '+':
-				loss.SeenByOthers = now
+				loss.SeenByOthersAt = now
 			}
-			var losses []Loss
+			var losses []PrimaryLoss
 			if event != '+' {
-				losses = []Loss{loss}
+				losses = []PrimaryLoss{loss}
 			} else if c.staysElected {
-				loss.Heard = now
+				loss.LastAnswerAt = now
 			}
-			got.WriteByte("_X"[len(w.Step(now, losses))])
+			got.WriteByte("_X"[len(w.Update(now, losses))])
 		}
 		if got.String() != c.want {
 			t.Errorf("%s: %s, want %s", c.name, &got, c.want)
@@ -102,19 +102,19 @@ func TestWatch(t *testing.T) {
 func TestAnotherMemberJudgesReadiness(t *testing.T) {
 	for _, c := range []struct {
 		name    string
-		offer   Offer
+		offer   ServiceOffer
 		other   string
 		isReady bool
 	}{
-		{"it has all", Offer{Primaries: []string{"a"}}, "a//", true},
-		{"it is in a failover", Offer{}, "a//", true},
-		{"it has lost the primary", Offer{Lost: []string{"a"}}, "a//", false},
-		{"the other has lost it too", Offer{Lost: []string{"a"}}, "//", true},
-		{"each has lost another primary", Offer{Primaries: []string{"b"}, Lost: []string{"a"}}, "a//", true},
-		{"it is stopping or stuck", Offer{Primaries: []string{"a"}, IsUnfit: true}, "a//", false},
+		{"it has all", ServiceOffer{Primaries: []string{"a"}}, "a//", true},
+		{"it is in a failover", ServiceOffer{}, "a//", true},
+		{"it has lost the primary", ServiceOffer{Lost: []string{"a"}}, "a//", false},
+		{"the other has lost it too", ServiceOffer{Lost: []string{"a"}}, "//", true},
+		{"each has lost another primary", ServiceOffer{Primaries: []string{"b"}, Lost: []string{"a"}}, "a//", true},
+		{"it is stopping or stuck", ServiceOffer{Primaries: []string{"a"}, IsUnfit: true}, "a//", false},
 	} {
-		received := ReadOffer(c.offer.Rows())
-		if got := received.IsReadyBeside([]Neighbour{{"itself", received}, {"other", offer(c.other)}}); got != c.isReady {
+		received := DecodeServiceOffer(c.offer.EncodeRows())
+		if got := received.IsReadyAmong([]Peer{{"itself", received}, {"other", offer(c.other)}}); got != c.isReady {
 			t.Errorf("%s: ready is %v", c.name, got)
 		}
 	}

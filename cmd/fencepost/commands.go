@@ -14,7 +14,7 @@ import (
 	"fencepost/internal/config"
 	"fencepost/internal/config/pgbouncer"
 	"fencepost/internal/textfile"
-	"fencepost/supervisor/checkup"
+	"fencepost/supervisor/connectcheck"
 )
 
 // taggedCommands exist only in builds with a tag.
@@ -85,12 +85,12 @@ Signals:
   SIGHUP           read the settings file again, and open a new logfile.
   SIGUSR1          as PAUSE on the console: wait until no server connection is in use.
   SIGUSR2          as RESUME.`,
-		Args: fileArgument,
+		Args: setConfigFromArgument,
 		RunE: func(c *cobra.Command, _ []string) error { return serve(c, o) },
 	}
 	c.Flags().BoolVarP(&o.reboot, "reboot", "R", false, rebootUsage)
 	c.Flags().DurationVar(&o.linger, "linger", 0, "keep serving existing clients this long after a new process takes over the sockets")
-	acceptURL(c, &o)
+	acceptURLArgument(c, &o)
 	return c
 }
 
@@ -101,7 +101,7 @@ func checkCommand() *cobra.Command {
 		Use:        "check [FILE | URL]",
 		SuggestFor: []string{"validate", "test"},
 		Short:      "Check a settings file and report every problem",
-		Args:       fileArgument,
+		Args:       setConfigFromArgument,
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := o.load()
 			if err != nil {
@@ -112,7 +112,7 @@ func checkCommand() *cobra.Command {
 			var servers bytes.Buffer // It is printed last, and decides the first line.
 			isSound := true
 			if connect && mistakes == nil {
-				isSound, err = checkup.Run(c.Context(), cfg, &servers)
+				isSound, err = connectcheck.Run(c.Context(), cfg, &servers)
 			}
 			isSound = isSound && len(cfg.Warnings()) == 0
 			if isSound {
@@ -136,7 +136,7 @@ func checkCommand() *cobra.Command {
 	}
 	c.Flags().BoolVar(&connect, "connect", false, "also try the logins of monitors and clients at every host")
 	c.Flags().BoolVar(&isStrict, "strict", false, "fail on warnings too")
-	acceptURL(c, &o)
+	acceptURLArgument(c, &o)
 	return c
 }
 
@@ -202,7 +202,7 @@ so that both can be valid during the change.`,
 			if bytes.IndexByte(line, 0) >= 0 { // no byte ends a line there
 				return errors.New("standard input has zero bytes, as UTF-16 has: give the password in UTF-8")
 			}
-			if line, err = textfile.UTF8(line); err != nil {
+			if line, err = textfile.ToUTF8(line); err != nil {
 				return err
 			}
 			password := strings.TrimRight(string(line), "\r\n")

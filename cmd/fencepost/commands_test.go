@@ -108,13 +108,13 @@ func TestAdviceOnTheVariablesOfTheService(t *testing.T) {
 		path, text string
 		isAdvised  bool
 	}{
-		{defaultConfig, "fleet.bind = 'env:NO_SUCH_ADDRESS'", true},
-		{defaultConfig, "users.app.password = 'env:NO_SUCH_PASSWORD'", true},
-		{defaultConfig, "fleet.bind = 'wrong'", false},
-		{localConfig, "fleet.bind = 'env:NO_SUCH_ADDRESS'", false},
+		{defaultConfigPath, "fleet.bind = 'env:NO_SUCH_ADDRESS'", true},
+		{defaultConfigPath, "users.app.password = 'env:NO_SUCH_PASSWORD'", true},
+		{defaultConfigPath, "fleet.bind = 'wrong'", false},
+		{localConfigPath, "fleet.bind = 'env:NO_SUCH_ADDRESS'", false},
 	} {
 		_, err := config.Parse(c.path, []byte(c.text))
-		if got := adviseOnVariables(err).Error(); strings.Contains(got, serviceEnvironment) != c.isAdvised {
+		if got := addMissingVariableHint(err).Error(); strings.Contains(got, serviceEnvironmentFile) != c.isAdvised {
 			t.Errorf("%s with %s: %s", c.path, c.text, got)
 		}
 	}

@@ -46,7 +46,7 @@ settings file. With --join it writes one file for all members of a fleet.`,
 		Example: `  fencepost init postgres://app@10.0.0.1,10.0.0.2/app
   fencepost init --hosts 10.0.0.1,10.0.0.2 --user app --password env:APP_PASSWORD`,
 		RunE: func(c *cobra.Command, args []string) error {
-			if err := preceding.refuseSplitList(args); err != nil {
+			if err := preceding.rejectListSplitBySpace(args); err != nil {
 				return err
 			}
 			path, err := a.takeArguments(args)
@@ -73,7 +73,7 @@ settings file. With --join it writes one file for all members of a fleet.`,
 	f.BoolVar(&a.service, "service", false, "use the directories of the systemd unit")
 	f.BoolVar(&a.resolveCommits, "resolve-commits", false, "find out if a commit survived a failover")
 	c.MarkFlagsMutuallyExclusive("join", "fleet")
-	preceding = watchFlags(f)
+	preceding = trackPrecedingFlags(f)
 	return c
 }
 
@@ -92,9 +92,9 @@ func (a *answers) addURLFlags(c *cobra.Command, listenUsage string) {
 func (a *answers) takeArguments(args []string) (path string, err error) {
 	if i := slices.IndexFunc(args, isURL); i >= 0 {
 		if i+1 < len(args) && strings.HasPrefix(args[i+1], ",") {
-			return "", errSplitURL
+			return "", errArgumentAfterURL
 		}
-		err = a.takeURL(args[i])
+		err = a.fillFromURL(args[i])
 		if err == nil && a.password == "" {
 			err = a.findPassword()
 		}
@@ -108,9 +108,9 @@ func (a *answers) takeArguments(args []string) (path string, err error) {
 	case len(args) == 1:
 		return args[0], nil
 	case a.service && len(a.fleet) == 0:
-		return defaultConfig, nil
+		return defaultConfigPath, nil
 	}
-	return localConfig, nil
+	return localConfigPath, nil
 }
 
 // ask completes the answers that have no default.
@@ -158,11 +158,11 @@ type draft struct {
 func (a *answers) drafts(path string) ([]draft, error) {
 	switch {
 	case len(a.join) > 0:
-		return a.sharedDraft(path)
+		return a.draftSharedFleetFile(path)
 	case a.fleetSize != 0:
 		return nil, errors.New("--fleet-size needs --join")
 	case len(a.fleet) > 0:
-		return a.numberedDrafts(path)
+		return a.draftFilePerMember(path)
 	}
 	return []draft{a.loneDraft(path)}, nil
 }
@@ -213,7 +213,7 @@ func (a *answers) text(d draft) []byte {
 	if a.cert != "" {
 		own += keys("client_tls_sslmode", "require", "client_tls_cert_file", a.cert, "client_tls_key_file", a.key)
 	}
-	own += a.serverLines()
+	own += a.serverConnectionTOML()
 	own += config.RecommendedProcessSettings
 	if d.fleet != "" {
 		own += config.RecommendedMemberSettings
@@ -227,7 +227,7 @@ func (a *answers) text(d draft) []byte {
 [shards.main]
 %s
 %s
-%s%s`, own, shard, a.databaseSections(), users, d.fleet)
+%s%s`, own, shard, a.databaseSectionsTOML(), users, d.fleet)
 }
 
 // resolveCommitsLines turns the setting on, or offers it in a comment.
@@ -288,9 +288,9 @@ func (a *answers) write(path string, out io.Writer) error {
 	}
 	mode, start := os.FileMode(0o600), "fencepost serve "+all[0].path
 	if a.service {
-		start = "systemctl enable --now fencepost    # it reads " + defaultConfig
+		start = "systemctl enable --now fencepost    # it reads " + defaultConfigPath
 	}
-	if all[0].path == defaultConfig {
+	if all[0].path == defaultConfigPath {
 		mode = 0o640 // the package's directory passes its group on
 	}
 	for _, d := range all {
@@ -317,8 +317,8 @@ func (a *answers) write(path string, out io.Writer) error {
 	if len(all) > 1 {
 		fmt.Fprintln(out, "Each member needs its own file. Repeat the steps below for each.")
 	}
-	if a.service && all[0].path != defaultConfig {
-		fmt.Fprintf(out, "Before you start the service, copy its file to %s and let the group fencepost read it.\n", defaultConfig)
+	if a.service && all[0].path != defaultConfigPath {
+		fmt.Fprintf(out, "Before you start the service, copy its file to %s and let the group fencepost read it.\n", defaultConfigPath)
 		fmt.Fprintln(out, "Also copy any certificate, key or password file that it names with a relative path to that directory.")
 	}
 	fmt.Fprintf(out, `The section [users.%[1]s] sets the console's password. Next:

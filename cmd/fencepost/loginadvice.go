@@ -12,9 +12,9 @@ import (
 	"fencepost/internal/pgerr"
 )
 
-// adviseOnLogin says what to do after every attempt to log in to the console has failed. origin names where the address and the user
-// came from, because a default settings file may not be the intended one.
-func adviseOnLogin(origin string, lastFailure error) error {
+// explainConsoleLoginFailure returns an error that says what to do after every attempt to log in to the console has failed. origin names
+// where the address and the user came from, because a default settings file may not be the intended one.
+func explainConsoleLoginFailure(origin string, lastFailure error) error {
 	refusal, wasRefused := errors.AsType[*pgconn.PgError](lastFailure)
 	switch {
 	case !wasRefused:
@@ -26,8 +26,9 @@ func adviseOnLogin(origin string, lastFailure error) error {
 	return errNoConsoleUser(origin)
 }
 
-// adviseWithoutLogin is for settings that offer no login to try. A user would help only if the process runs.
-func adviseWithoutLogin(cfg *config.Config) error {
+// explainMissingConsoleLogin returns the error for settings that offer no console login to try. It advises a console user only if the
+// process is listening, because a user would not help otherwise.
+func explainMissingConsoleLogin(cfg *config.Config) error {
 	isListening := acceptsConnections("unix", cfg.Fencepost.UnixSocket())
 	for _, address := range cfg.Fencepost.ListenAddresses() {
 		isListening = isListening || acceptsConnections("tcp", address)

@@ -20,7 +20,7 @@ type sink struct {
 	to     io.Writer                    // nil for syslog
 	syslog func(line, formatted []byte) // nil for a file
 	all    []byte                       // of the present Write
-	faults *logfaults.Log
+	faults *logfaults.Collector
 }
 
 // newSinks returns a sink for each destination. Each needs a queue of its own, so that one that stalls does not hold up the others.
@@ -64,7 +64,7 @@ const maxKeptLogBytes = 256 << 10
 func (s *sink) Write(lines []byte) (int, error) {
 	s.all = s.all[:0]
 	for line := range bytes.Lines(lines) {
-		text := s.format(safetext.Bytes(line)) // JSON escapes only the C0 controls.
+		text := s.format(safetext.SanitizeBytes(line)) // JSON escapes only the C0 controls.
 		if s.to != nil {
 			s.all = append(s.all, text...)
 		}

@@ -39,7 +39,7 @@ func main() {
 
 // namesINI reports whether the arguments are PgBouncer's: a pgbouncer.ini, and no command.
 func namesINI(args []string) bool {
-	hasINIFormat := func(arg string) bool { return pgbouncer.FormatOf(arg) == pgbouncer.INI }
+	hasINIFormat := func(arg string) bool { return pgbouncer.DetectFormat(arg) == pgbouncer.INI }
 	if command, _, _ := root().Find(args); !command.HasParent() && slices.ContainsFunc(args, hasINIFormat) {
 		return true
 	}

@@ -40,12 +40,12 @@ type options struct {
 }
 
 // startsBackground reports whether this process only starts the one that serves.
-func (o options) startsBackground() bool { return o.daemon && os.Getenv(inBackground) == "" }
+func (o options) startsBackground() bool { return o.daemon && os.Getenv(envInBackground) == "" }
 
 func (o options) isURL() bool { return !o.ini && isURL(o.path) }
 
 func (o options) isINI() bool {
-	return o.ini || strings.HasSuffix(o.path, ".ini") || pgbouncer.FormatOf(o.path) == pgbouncer.INI
+	return o.ini || strings.HasSuffix(o.path, ".ini") || pgbouncer.DetectFormat(o.path) == pgbouncer.INI
 }
 
 // loadForConsole is load for the commands that only need to reach the running process, which they must after a refused reload too.
@@ -68,7 +68,7 @@ func (o options) loadForConsole() (*config.Config, error) {
 // load reads the settings file in either format, or makes the settings of a URL.
 func (o options) load() (*config.Config, error) {
 	if o.isURL() {
-		return o.loadURL()
+		return o.loadConfigFromURL()
 	}
 	if o.isINI() {
 		return pgbouncer.Load(o.path)
@@ -77,7 +77,7 @@ func (o options) load() (*config.Config, error) {
 	if errors.Is(err, os.ErrNotExist) {
 		err = fmt.Errorf("%w; name your settings file with -c, or write a first one with fencepost init", err)
 	}
-	return cfg, adviseOnVariables(err)
+	return cfg, addMissingVariableHint(err)
 }
 
 var errRebootOfMember = errors.New("-R cannot replace a member of a fleet, because the running process keeps its fleet address. " +
@@ -85,28 +85,28 @@ var errRebootOfMember = errors.New("-R cannot replace a member of a fleet, becau
 
 func serve(c *cobra.Command, o options) error {
 	surviveBrokenPipes()
-	c.Root().SetErr(impatientWriter{c.ErrOrStderr()}) // The error that ends the process is printed there.
-	cfg, err := loadAndBecome(o)
+	c.Root().SetErr(timeoutWriter{c.ErrOrStderr()}) // The error that ends the process is printed there.
+	cfg, err := loadConfigAndSwitchUser(o)
 	if err != nil {
 		return err
 	}
 	if o.isURL() {
-		hideURL(o.path)
+		redactURLInArgs(o.path)
 	}
 	f := &cfg.Fencepost
 	if o.startsBackground() {
 		if f.Logfile == "" && !f.Syslog {
 			return errors.New("a process in the background needs a logfile in its settings")
 		}
-		return background(commandLine, []string{inBackground + "=1"}, func(int) {})
+		return startInBackground(commandLine, []string{envInBackground + "=1"}, func(int) {})
 	}
 	file, err := openLog(f.Logfile)
 	if err != nil {
 		return err
 	}
-	faults := &logfaults.Log{}
+	faults := &logfaults.Collector{}
 	log, flush := newLogger(f, file, faults, o)
-	defer waitForLog(flush)
+	defer runWithLogTimeout(flush)
 	inherited, err := inherit(f, o.reboot, log)
 	if err != nil && o.reboot && cfg.Fleet != nil {
 		return errors.Join(err, errRebootOfMember)
@@ -127,7 +127,7 @@ func serve(c *cobra.Command, o options) error {
 			err = errors.Join(err, errRebootOfMember)
 		}
 		if o.isURL() {
-			err = adviseOnPorts(err, f.ListenPort)
+			err = addPortConflictHint(err, f.ListenPort)
 		}
 		if len(before) > 0 { // the process that has the port keeps its file
 			err = errors.Join(err, os.WriteFile(f.Pidfile, before, 0o644))
@@ -135,7 +135,7 @@ func serve(c *cobra.Command, o options) error {
 		return err
 	}
 	if o.daemon {
-		if err := detach(); err != nil {
+		if err := detachFromTerminal(); err != nil {
 			log.Warn().Err(err).Msg("the terminal is still in use")
 		}
 	}
@@ -146,8 +146,8 @@ func serve(c *cobra.Command, o options) error {
 			log.Error().Err(err).Msg("the log goes on in the old file")
 		}
 	}
-	guard.Loop(nil, func() { watchdog(s, log) })
-	guard.Loop(nil, func() { obey(s, signals, reopen, log) })
+	guard.GoRestartOnPanic(nil, func() { watchdog(s, log) })
+	guard.GoRestartOnPanic(nil, func() { obey(s, signals, reopen, log) })
 	return s.Wait()
 }
 
@@ -160,7 +160,7 @@ func logStart(log zerolog.Logger, cfg *config.Config, listeners []string, in sup
 		listeners = []string{"the sockets of systemd"}
 	}
 	line := log.Info().Str("version", version).Str("file", cfg.Path).Strs("listeners", listeners).Str("admin_http", cfg.Fencepost.AdminHTTP)
-	if shard := cfg.Shards["main"]; cfg.Path == urlPath && shard != nil { // No file shows these two.
+	if shard := cfg.Shards["main"]; cfg.Path == urlPlaceholderPath && shard != nil { // No file shows these two.
 		line.Strs("hosts", shard.Addrs()).Str("state_file", shard.StateFile)
 	}
 	if f := cfg.Fleet; f != nil {
@@ -187,7 +187,7 @@ func obey(s *supervisor.Fencepost, signals <-chan os.Signal, reopen func(), log 
 			continue
 		case syscall.SIGHUP:
 			notifySystemd(log, daemon.SdNotifyReloading+"\n"+daemon.SdNotifyMonotonicUsec())
-			waitForLog(reopen)
+			runWithLogTimeout(reopen)
 			_ = s.Reload() // logged
 			notifySystemd(log, daemon.SdNotifyReady)
 			continue
@@ -195,19 +195,19 @@ func obey(s *supervisor.Fencepost, signals <-chan os.Signal, reopen func(), log 
 		notifySystemd(log, stoppingState(&s.Config().Fencepost))
 		switch {
 		case ending || sig == syscall.SIGQUIT:
-			s.Shutdown(admin.Immediate)
+			s.Shutdown(admin.ShutdownImmediate)
 		case sig == syscall.SIGTERM && s.Config().Fencepost.Sigterm == config.SigtermWaitForClients:
 			ending = true
-			s.Shutdown(admin.WaitForClients)
+			s.Shutdown(admin.ShutdownWaitForClients)
 		default:
 			ending = true
-			s.Shutdown(admin.WaitForServers)
+			s.Shutdown(admin.ShutdownWaitForServers)
 		}
 	}
 }
 
 // newLogger writes to out: colours only to a terminal, durations with their unit.
-func newLogger(f *config.Fencepost, out *logFile, faults *logfaults.Log, o options) (zerolog.Logger, func()) {
+func newLogger(f *config.Fencepost, out *logFile, faults *logfaults.Collector, o options) (zerolog.Logger, func()) {
 	newQueue := supervisor.NewLogQueue
 	if f.LogWait {
 		newQueue = supervisor.NewPromptLogQueue

@@ -56,7 +56,7 @@ func reloadCommand() *cobra.Command {
 				return fmt.Errorf("%q is not a process id", args[0])
 			}
 			cfg, err := o.load()
-			if config.MayReload(err) {
+			if config.IsTolerableOnReload(err) {
 				fmt.Fprintf(c.ErrOrStderr(), "%v\nFencepost cannot start with these settings. Its log says whether the running process has applied them.\n", err)
 				return syscall.Kill(pid, syscall.SIGHUP)
 			}
@@ -77,7 +77,7 @@ func reloadCommand() *cobra.Command {
 			return syscall.Kill(pid, syscall.SIGHUP)
 		},
 	}
-	configFlag(c, &o.path)
+	addConfigFlag(c, &o.path)
 	return c
 }
 
@@ -97,13 +97,13 @@ func startSuccessor(pid int, stderr io.Writer) error {
 		return err
 	}
 	// systemd gives the watchdog's interval to the first main process only, and not to ExecReload.
-	env := []string{asSuccessor + "=1", "WATCHDOG_PID="}
+	env := []string{envAsSuccessor + "=1", "WATCHDOG_PID="}
 	for _, variable := range environ {
 		if strings.HasPrefix(variable, "WATCHDOG_USEC=") {
 			env = append(env, variable)
 		}
 	}
-	return background(args, env, func(successor int) {
+	return startInBackground(args, env, func(successor int) {
 		notifySystemd(zerolog.New(stderr), fmt.Sprint("MAINPID=", successor))
 	})
 }

@@ -27,11 +27,11 @@ type exitError struct {
 	status int
 }
 
-// couldNotRun keeps the status 1 for a broken promise.
-func couldNotRun(err error) error { return exitError{err, 2} }
+// couldNotRunError gives err the exit status 2, because status 1 is reserved for a failed check.
+func couldNotRunError(err error) error { return exitError{err, 2} }
 
-// mayHoldPassword matches an argument that is a connection string, wherever it has strayed.
-var mayHoldPassword = regexp.MustCompile(`://|password\s*=`)
+// connStringPattern matches a connection string, even one that was given in the wrong place on the command line.
+var connStringPattern = regexp.MustCompile(`://|password\s*=`)
 
 func soakCommand() *cobra.Command {
 	o := trial.Options{Version: version}
@@ -55,25 +55,26 @@ A second Ctrl-C exits without a verdict.
 Exit status: 0 if all checks passed, 1 if one failed, 2 if it could not run or could
 not read the ledger back.`,
 		RunE: func(c *cobra.Command, urls []string) error {
-			if err := errors.Join(writable("--json", jsonFile), writable("--html", htmlFile)); err != nil {
-				return couldNotRun(err)
+			if err := errors.Join(checkReportWritable("--json", jsonFile), checkReportWritable("--html", htmlFile)); err != nil {
+				return couldNotRunError(err)
 			}
 			config.RestoreLibpqVariables()
-			o.URLs, o.Say = urls, c.ErrOrStderr()
-			load, hurry, stop := interrupts(c.Context())
+			o.URLs = urls
+			o.Say = c.ErrOrStderr()
+			load, hurry, stop := soakSignalContexts(c.Context())
 			defer stop()
 			rep, err := trial.Run(load, hurry, o)
 			if err != nil {
-				return couldNotRun(err)
+				return couldNotRunError(err)
 			}
-			return deliver(c, rep, jsonFile, htmlFile)
+			return saveAndPrintSoakReport(c, rep, jsonFile, htmlFile)
 		},
 	}
 	c.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
-		if mayHoldPassword.MatchString(err.Error()) {
+		if connStringPattern.MatchString(err.Error()) {
 			err = errors.New("a flag lacks its value, or has a URL in its place; see fencepost soak --help")
 		}
-		return couldNotRun(err)
+		return couldNotRunError(err)
 	})
 	f := c.Flags()
 	f.DurationVar(&o.For, "for", 10*time.Minute, "how long the clients work; 0s: until Ctrl-C")
@@ -86,12 +87,12 @@ not read the ledger back.`,
 	return c
 }
 
-// writable finds out before the soak whether its report can be saved. It leaves an earlier report as it is.
-func writable(flag, path string) error {
+// checkReportWritable checks, before the soak starts, that the report can be saved at path. It leaves an existing report unchanged.
+func checkReportWritable(flag, path string) error {
 	if path == "" || path == "-" && flag == "--json" {
 		return nil
 	}
-	if mayHoldPassword.MatchString(path) || strings.HasPrefix(path, "-") {
+	if connStringPattern.MatchString(path) || strings.HasPrefix(path, "-") {
 		return fmt.Errorf("%s needs the name of a file", flag)
 	}
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
@@ -106,8 +107,8 @@ func writable(flag, path string) error {
 	return f.Close()
 }
 
-// deliver saves and prints the report, the verdict last.
-func deliver(c *cobra.Command, rep *report.Report, jsonFile, htmlFile string) error {
+// saveAndPrintSoakReport saves the report to the requested files and then prints it, so that the verdict comes last.
+func saveAndPrintSoakReport(c *cobra.Command, rep *report.Report, jsonFile, htmlFile string) error {
 	text, status := c.OutOrStdout(), rep.ExitCode()
 	save := func(path string, form func() ([]byte, error)) {
 		if path == "" {
@@ -129,7 +130,7 @@ func deliver(c *cobra.Command, rep *report.Report, jsonFile, htmlFile string) er
 	}
 	save(jsonFile, rep.JSON)
 	save(htmlFile, rep.HTML)
-	_, _ = io.WriteString(text, rep.Text()) // the status still tells
+	_, _ = io.WriteString(text, rep.Text()) // The exit status gives the verdict even if this fails.
 	if status == 0 {
 		return nil
 	}
@@ -137,18 +138,19 @@ func deliver(c *cobra.Command, rep *report.Report, jsonFile, htmlFile string) er
 	return exitError{errors.New("the soak's verdict is " + string(rep.Verdict)), status}
 }
 
-// interrupts ends load at the first signal and hurry at the second. A third one ends the process.
-func interrupts(ctx context.Context) (load, hurry context.Context, stop func()) {
-	// Ctrl-C also ends the reader of a pipe, and a write to it must not end us before the schema is removed.
+// soakSignalContexts returns two contexts: load is cancelled at the first signal, and hurry at the second. A third signal kills the
+// process.
+func soakSignalContexts(ctx context.Context) (load, hurry context.Context, stop func()) {
+	// Ctrl-C also kills the reader of a pipe. A write to that pipe must not kill this process before the schema is removed.
 	signal.Ignore(syscall.SIGPIPE)
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM)
-	if !signal.Ignored(syscall.SIGHUP) { // as under nohup
+	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores SIGHUP, and that must stay so.
 		signal.Notify(signals, syscall.SIGHUP)
 	}
 	hurry, endHurry := context.WithCancel(ctx)
 	load, endLoad := context.WithCancel(hurry)
-	guard.Go(guard.LogOnly, func() { // until hurry ends
+	guard.Go(guard.LogOnly, func() { // runs until hurry is cancelled
 		defer signal.Stop(signals)
 		var first time.Time
 		for {

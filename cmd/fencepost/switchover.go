@@ -83,7 +83,7 @@ func (s *switchover) checkTimeout() error {
 }
 
 func (s *switchover) say(format string, args ...any) {
-	fmt.Fprintf(s.out, "%6.2fs  %s\n", time.Since(s.began).Seconds(), safetext.Line(fmt.Sprintf(format, args...)))
+	fmt.Fprintf(s.out, "%6.2fs  %s\n", time.Since(s.began).Seconds(), safetext.SanitizeLine(fmt.Sprintf(format, args...)))
 }
 
 func (s *switchover) connect(ctx context.Context, login *pgconn.Config) (*pgconn.PgConn, error) {
@@ -166,15 +166,15 @@ func (s *switchover) plan(ctx context.Context, conn *pgconn.PgConn, shard map[st
 	}
 	for _, row := range rows {
 		host := election.HostConfig{Host: role.Host(row["address"]), Name: row["host"]}
-		if row["configured_role"] == election.Replica.String() {
-			host.Role = election.Replica
+		if row["configured_role"] == election.RoleReplica.String() {
+			host.Role = election.RoleReplica
 		}
 		request.Hosts = append(request.Hosts, host)
-		if row["role"] == "standby" && host.Role != election.Replica {
+		if row["role"] == "standby" && host.Role != election.RoleReplica {
 			request.Standbys = append(request.Standbys, host.Name)
 		}
 	}
-	warnings, err := request.Plan(ctx)
+	warnings, err := request.CheckPreconditions(ctx)
 	for _, warning := range warnings {
 		s.say("warning: %s", warning)
 	}
@@ -187,7 +187,7 @@ func (s *switchover) checkpoint(ctx context.Context, conn *pgconn.PgConn, primar
 		return nil
 	}
 	s.say("running a checkpoint on %s, while writes continue", primary)
-	ctx, cancel := context.WithTimeout(ctx, orders.CheckpointLimit+consoleLimit)
+	ctx, cancel := context.WithTimeout(ctx, orders.CheckpointTimeout+consoleLimit)
 	defer cancel()
 	err := conn.Exec(ctx, "CHECKPOINT "+quoted(s.shard)).Close()
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
@@ -222,7 +222,7 @@ func (s *switchover) pause(ctx context.Context, conn *pgconn.PgConn, request *so
 			if s.say("%s", text); request != nil {
 				s.say("asking Patroni to switch over; it will go on even if you interrupt this command")
 				outlook = mayStillSwitch
-				guard.Go(func(p *guard.Panic) { answered <- p }, func() { answered <- request.Ask(ctx) }) // ends with ctx
+				guard.Go(func(p *guard.Panic) { answered <- p }, func() { answered <- request.Request(ctx) }) // ends with ctx
 			}
 		case err := <-answered:
 			switch {
@@ -230,7 +230,7 @@ func (s *switchover) pause(ctx context.Context, conn *pgconn.PgConn, request *so
 				outlook = hasSwitched
 			case errors.Is(err, source.ErrStillSwitching):
 				s.say("Patroni has not finished yet, so writes keep waiting")
-			case errors.Is(err, source.ErrRefused):
+			case errors.Is(err, source.ErrSwitchoverRefused):
 				return fmt.Errorf("writes resume: %w", err)
 			default:
 				return fmt.Errorf("the manager did not confirm the switchover, writes resume: %w\n%s", err, outlook)

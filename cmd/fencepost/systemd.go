@@ -54,7 +54,7 @@ func watchdog(s *supervisor.Fencepost, log zerolog.Logger) {
 
 // inherit returns the sockets of systemd's socket activation, or with reboot those of the running process.
 func inherit(f *config.Fencepost, reboot bool, log zerolog.Logger) (in supervisor.Inherited, err error) {
-	if os.Getenv(asSuccessor) != "" {
+	if os.Getenv(envAsSuccessor) != "" {
 		return succeed(f, log)
 	}
 	in.Listeners, err = activation.Listeners()
@@ -69,11 +69,11 @@ func inherit(f *config.Fencepost, reboot bool, log zerolog.Logger) (in superviso
 
 // succeed takes the place of a service's main process. See startSuccessor.
 func succeed(f *config.Fencepost, log zerolog.Logger) (supervisor.Inherited, error) {
-	syscall.CloseOnExec(starterSocket)
+	syscall.CloseOnExec(parentSocketFD)
 	in, err := supervisor.TakeOver(f)
 	if err == nil && len(in.Listeners) == 0 {
 		err = errors.New("the running process offers no sockets for this unix_socket_dir and listen_port: restart the service")
 	}
-	in.Serving = reportServing
+	in.Serving = notifyParentOfServing
 	return in, err
 }

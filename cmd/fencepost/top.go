@@ -48,13 +48,13 @@ func topCommand() *cobra.Command {
 
 p and k ask first, need a user in admin_users, and affect only this member.` + consoleHelp,
 		Args: cobra.NoArgs,
-	}, func(c *cobra.Command, console *top.Console, _ []string) error {
+	}, func(c *cobra.Command, console *top.ConsoleClient, _ []string) error {
 		if every < 100*time.Millisecond {
 			return errors.New("--interval must be at least 100ms")
 		}
 		ctx, stop := signal.NotifyContext(c.Context(), syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
 		defer stop()
-		return console.Top(ctx, every)
+		return console.RunDashboard(ctx, every)
 	})
 	c.Flags().DurationVarP(&every, "interval", "i", 2*time.Second, "time between updates")
 	return c
@@ -68,8 +68,8 @@ func explainCommand() *cobra.Command {
 wrong, also explain how the primary was chosen, when it would change, and how
 many clients are waiting. Without a name it explains every shard.` + consoleHelp,
 		Args: cobra.MaximumNArgs(1),
-	}, func(c *cobra.Command, console *top.Console, args []string) error {
-		return console.Explain(c.Context(), c.OutOrStdout(), strings.Join(args, ""))
+	}, func(c *cobra.Command, console *top.ConsoleClient, args []string) error {
+		return console.PrintExplanation(c.Context(), c.OutOrStdout(), strings.Join(args, ""))
 	})
 }
 
@@ -84,16 +84,16 @@ quotes. The exit status is 1 if it fails. Ctrl-C cancels a command that waits.
   fencepost console "ACKNOWLEDGE main '0/2004490'"
   fencepost console "SHOW HELP"` + consoleHelp,
 		Args: cobra.ExactArgs(1),
-	}, func(c *cobra.Command, console *top.Console, args []string) error {
+	}, func(c *cobra.Command, console *top.ConsoleClient, args []string) error {
 		ctx, stop := signal.NotifyContext(c.Context(), syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
 		defer stop()
-		return console.Send(ctx, c.OutOrStdout(), c.ErrOrStderr(), args[0])
+		return console.ExecAndPrint(ctx, c.OutOrStdout(), c.ErrOrStderr(), args[0])
 	})
 }
 
 // consoleCommand gives a command its flags and its session.
-func consoleCommand(c *cobra.Command, run func(*cobra.Command, *top.Console, []string) error) *cobra.Command {
-	return loginCommand(c, top.Connect, func(c *cobra.Command, console *top.Console, args []string) error {
+func consoleCommand(c *cobra.Command, run func(*cobra.Command, *top.ConsoleClient, []string) error) *cobra.Command {
+	return loginCommand(c, top.Connect, func(c *cobra.Command, console *top.ConsoleClient, args []string) error {
 		defer console.Close()
 		return run(c, console, args)
 	})
@@ -105,12 +105,12 @@ func loginCommand[S any](c *cobra.Command, connect func(context.Context, *pgconn
 	target.addFlags(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		config.RestoreLibpqVariables() // a client of the console honours PGPASSWORD and the like
-		found, err := target.find(c)
+		found, err := target.findCandidates(c)
 		if err != nil {
 			return err
 		}
 		var failures, lastFailure error
-		for _, way := range found.ways {
+		for _, way := range found.connStrings {
 			login, err := pgconn.ParseConfig(way)
 			if err != nil {
 				return err
@@ -119,10 +119,10 @@ func loginCommand[S any](c *cobra.Command, connect func(context.Context, *pgconn
 			if err == nil {
 				return run(c, console, args)
 			}
-			failures = errors.Join(failures, errors.New(safetext.Lines(err.Error())))
+			failures = errors.Join(failures, errors.New(safetext.SanitizeLines(err.Error())))
 			lastFailure = err
 		}
-		return errors.Join(adviseOnLogin(found.origin, lastFailure), failures, found.mistakes)
+		return errors.Join(explainConsoleLoginFailure(found.origin, lastFailure), failures, found.configErr)
 	}
 	acceptFileArgument(c)
 	return c

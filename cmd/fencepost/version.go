@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// commit is set by the Makefile (-X main.commit=…), since Go does not stamp a build in every kind of work tree. In an archive that git
-// has made, it is filled in already (.gitattributes).
+// commit is set by the linker flag that scripts/commit.sh prints (-X main.commit=…), since Go does not stamp a build in every kind of work
+// tree. git archive fills it in as well (see .gitattributes).
 var commit = "$Format:%H$"
 
 func init() {
@@ -30,7 +30,8 @@ func withCommit(version, commit string, build *debug.BuildInfo) string {
 	if id == "" {
 		return version
 	}
-	if id = id[:min(len(id), 7)]; modified {
+	id = id[:min(len(id), 7)]
+	if modified {
 		id += ".modified"
 	}
 	if strings.Contains(version, "+") {

@@ -2,7 +2,7 @@
 // a proof and checks it against the user's secret from the settings.
 //
 // The package also has what logs in to servers ([Credentials]), and remembers
-// which passwords they have refused (refusals.go).
+// which passwords they have refused (refusedpasswords.go).
 //
 // One [Exchange] is one login. It is a pure machine over message bodies: it
 // reads no socket and knows no deadline. Its states:

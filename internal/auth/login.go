@@ -27,14 +27,14 @@ import (
 // Where answers is a *tls.Conn SCRAM is bound to it. Where it has a method RequiresBinding every other way to log in fails with
 // pgerr.ServerUnbound, also that of a server which asks for nothing.
 func (c *Credentials) Login(server io.Reader, answers io.Writer) io.Reader {
-	return new(Attempt).Login(c, server, answers)
+	return new(ServerLoginAttempt).Login(c, server, answers)
 }
 
 // maxRequest bounds the messages of a login that are seen whole, in bytes.
 const maxRequest = 1 << 16
 
 type login struct {
-	attempt     *Attempt
+	attempt     *ServerLoginAttempt
 	credentials *Credentials
 	server      io.Reader
 	answers     io.Writer
@@ -79,11 +79,11 @@ func (l *login) next() error {
 	if ok {
 		switch request {
 		case wire.AuthOk:
-			l.attempt.accepted()
+			l.attempt.recordAccepted()
 		case wire.AuthCleartext:
 			password, ok := l.credentials.own().Plaintext()
 			if !ok {
-				return l.attempt.hangUp(pgerr.NoServerPassword(l.credentials.user))
+				return l.attempt.recordUnansweredPrompt(pgerr.NoServerPassword(l.credentials.user))
 			}
 			return l.prove(request, []byte(password), append([]byte(password), 0))
 		case wire.AuthMD5:
@@ -146,7 +146,7 @@ func authRequest(m []byte) (request uint32, data []byte, ok bool) {
 
 // prove sends the answer that shows the knowledge of a secret, unless the attempt withholds that secret.
 func (l *login) prove(method uint32, secret, body []byte) error {
-	if err := l.attempt.offer(method, secret); err != nil {
+	if err := l.attempt.checkBeforeSending(method, secret); err != nil {
 		return err
 	}
 	return l.answer(body)

@@ -16,7 +16,7 @@ const (
 	MD5
 	// SCRAM is SASL with SCRAM-SHA-256 (RFC 5802, RFC 7677).
 	SCRAM
-	// Cert asks for a certificate with the user's name (Access.CheckCertificate), and for nothing else: no Exchange speaks it.
+	// Cert asks for a certificate with the user's name (ClientPolicy.CheckCertificate), and for nothing else: no Exchange speaks it.
 	Cert
 )
 

@@ -1,7 +1,7 @@
-// Package cacheline keeps the small objects of different event loops apart in memory.
+// Package cacheline keeps the small objects of different event loops apart in memory, to avoid false sharing.
 //
-// Go packs small objects side by side. If two loops write to neighbours in one cache line, their cores take that line from each other
-// on every transaction. make bench-sharing finds such lines.
+// Go packs small objects side by side. If two loops write to neighbouring objects in one cache line, their cores take that line from each
+// other on every transaction. make bench-sharing finds such lines.
 package cacheline
 
 const (
@@ -9,9 +9,9 @@ const (
 	wordBytes = 8
 )
 
-// New returns a copy of value that shares no cache line with another object. That costs two lines of memory, so it is not for
-// what every idle client has.
-func New[T any](value T) *T {
+// NewPadded returns a copy of value that shares no cache line with another object. The padding costs two cache lines of memory, so do not
+// use it for an object that every idle client has.
+func NewPadded[T any](value T) *T {
 	padded := &struct {
 		_     [lineBytes]byte
 		value T
@@ -20,8 +20,8 @@ func New[T any](value T) *T {
 	return &padded.value
 }
 
-// NewList returns an empty list whose memory fills whole cache lines. The size of T must be a multiple of a word, which is true of
-// every type that contains a pointer.
-func NewList[T any]() []T {
+// NewAlignedSlice returns an empty slice whose backing array fills whole cache lines. The size of T must be a multiple of a word, which is
+// true of every type that contains a pointer.
+func NewAlignedSlice[T any]() []T {
 	return make([]T, 0, lineBytes/wordBytes)
 }

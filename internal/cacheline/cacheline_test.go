@@ -9,8 +9,8 @@ func TestNoTwoObjectsShareALine(t *testing.T) {
 	// The map keeps the objects alive, so that no address is used twice.
 	owners := map[uintptr]**int{}
 	for range 100 {
-		list := append(NewList[*int](), nil)
-		for _, object := range []**int{New[*int](nil), &list[0]} {
+		list := append(NewAlignedSlice[*int](), nil)
+		for _, object := range []**int{NewPadded[*int](nil), &list[0]} {
 			line := uintptr(unsafe.Pointer(object)) / lineBytes
 			if owners[line] != nil {
 				t.Fatalf("%p and %p share a cache line", owners[line], object)

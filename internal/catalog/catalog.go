@@ -7,236 +7,247 @@ import (
 	"fencepost/internal/sqltext"
 )
 
-// role is the way in which a statement uses a name or an object.
-type role uint8
+// useKind is the way in which a statement uses a name or an object.
+type useKind uint8
 
 const (
-	read      role = iota // any mention of a relation, type or operator
-	call                  // f(…)
-	attribute             // x.f, which calls a function of one argument
-	insert
-	update
-	remove
-	truncate
-	defaults // UPDATE … SET c = DEFAULT, and part of insert
-	maintain // checks, indexes and generated columns: DDL, and part of insert and update
-	refresh
-	define // DDL, of eventName
-	// These are parts of others, and no name has them.
-	bounds      // the partition keys of a table and those above it
-	arrive      // insert without defaults: triggers and policies
-	columnTypes // the checks of domains in a row
-	identities  // the identity columns of a table, as part of defaults
-	planned     // what the planner evaluates of checks, indexes and statistics, as part of read
-	roleCount
+	useRead      useKind = iota // any mention of a relation, type or operator
+	useCall                     // f(…)
+	useAttribute                // x.f, which calls a function of one argument
+	useInsert
+	useUpdate
+	useDelete
+	useTruncate
+	useDefaults         // UPDATE … SET c = DEFAULT; also part of useInsert
+	useChecksAndIndexes // checks, indexes and generated columns: run by DDL; also part of useInsert, useUpdate and useRefresh
+	useRefresh
+	useDDL // DDL; applies only to eventTriggersName
+	// The remaining kinds are only parts of the kinds above. They apply to objects, and never to names.
+	usePartitionKeys   // the partition keys of a table and of its ancestors
+	useRowArrival      // an INSERT without its defaults: triggers and policies
+	useColumnTypes     // the domain checks of the columns' types
+	useIdentityColumns // the identity columns of a table; part of useDefaults
+	usePlanning        // what the planner evaluates in checks, indexes and statistics; part of useRead
+	useKindCount
 )
 
-// roles is a set of them.
-type roles uint16
+// useKindSet is a set of useKinds, with one bit for each.
+type useKindSet uint16
 
-// allRoles are those that names have.
-const allRoles roles = 1<<bounds - 1
+// allNameUses are the useKinds that can apply to a name.
+const allNameUses useKindSet = 1<<usePartitionKeys - 1
 
-func (r role) set() roles { return 1 << r }
+func (r useKind) asSet() useKindSet { return 1 << r }
 
-// each yields the roles of a set.
-func (s roles) each(yield func(role) bool) {
-	for ; s != 0 && yield(role(bits.TrailingZeros16(uint16(s)))); s &= s - 1 {
+// each yields the useKinds in the set.
+func (s useKindSet) each(yield func(useKind) bool) {
+	for ; s != 0 && yield(useKind(bits.TrailingZeros16(uint16(s)))); s &= s - 1 {
 	}
 }
 
-// Names that stand for many. No name in a database has a zero byte.
+// These pseudo-names each stand for a group of names. They cannot collide with a real name, which never has a zero byte.
 var (
-	foreignName = sqltext.HashOf("\x00foreign") // all with bytes beyond ASCII
-	oddName     = sqltext.HashOf("\x00odd")     // operators, and all that are no single word
-	anyName     = sqltext.HashOf("\x00any")     // all
-	eventName   = sqltext.HashOf("\x00event")   // the event triggers of DDL
+	nonASCIIName      = sqltext.HashName("\x00foreign") // all names with non-ASCII bytes
+	nonWordName       = sqltext.HashName("\x00odd")     // operators, and all other names that are not a single word
+	anyName           = sqltext.HashName("\x00any")     // all names
+	eventTriggersName = sqltext.HashName("\x00event")   // the event triggers that DDL fires
 )
 
-// entry is what a name reaches.
-type entry struct {
-	reaches  roles // in which it reaches anything
-	callable bool  // a function or type has the name
-	at       [bounds]int32
+// nameEffects has the side effects of one name, for each way in which a statement can use the name.
+type nameEffects struct {
+	usesWithEffects useKindSet // the uses that have any side effects
+	isCallable      bool       // a function or type has the name
+	effectsIndex    [usePartitionKeys]int32
 }
 
-// Catalog is what one look has found in a database. It is immutable. A nil *Catalog is a database of which nothing is known.
+// Catalog describes the code that one Fetch has found in a database, and that code's side effects. It is immutable. A nil *Catalog stands
+// for a database of which nothing is known.
 type Catalog struct {
-	// LoginSettings changes with ALTER DATABASE … SET and ALTER ROLE … SET, as far as they concern this database, and with its login triggers.
-	LoginSettings string
+	// LoginSettingsDigest changes when an ALTER DATABASE … SET or ALTER ROLE … SET affects this database, and when the database's login
+	// triggers change.
+	LoginSettingsDigest string
 
-	identity      Identity
-	snapshot      *snapshot // for the next Read
-	relationCount int       // lets the next build make its maps at their full size
+	instanceID    InstanceID
+	snapshot      *rowSnapshot // lets the next Fetch get only the changed rows
+	relationCount int          // lets the next build make its maps at their full size
 	bytes         int64
 
-	operatorNames map[string]bool // of those that are not built in
+	operatorNames map[string]bool // the operators that are not built in
 
-	names     table[entry]
-	reaches   []Reach // entry.at points here; the first is nothing
-	used      roles   // in which any name reaches anything
-	always    Reach   // what may run in any statement
-	all       Reach
-	login     Reach
-	functions map[uint32]int32 // by OID, in reaches
-	builtins  map[uint32]Effects
-	types     map[uint32]int32
-	settable  map[string]bool // by any user, for all declared settings that the look could see
-	cached    bool
-	suspects  []Suspect
-	count     int
-	choice    *choice // nil unless the look was for reads
+	names              nameTable[nameEffects]
+	effects            []SideEffects // nameEffects.effectsIndex points here; entry 0 is empty
+	usesWithEffects    useKindSet    // the uses for which any name has side effects
+	commonEffects      SideEffects   // of the code that may run in any statement
+	allEffects         SideEffects
+	loginEffects       SideEffects
+	functionEffects    map[uint32]int32 // index in effects, by the function's OID
+	builtinEffects     map[uint32]EffectFlags
+	typeEffects        map[uint32]int32
+	userSettable       map[string]bool // by name, whether a setting that the server lists may be set without a privilege
+	hasCachedSequences bool
+	statefulCode       []StatefulCode
+	functionCount      int
+	standbySafety      *standbySafety // nil unless the catalog was fetched with ForStandbyReads
 
-	trustsEveryCall     bool // see TextOnly
+	trustsEveryCall     bool // see AssumeHarmless
 	needsCustomPlans    bool
 	hasUnknownExtension bool
-	hasIndirectCaller   bool // an expression calls a function for which isIndirectCaller holds
-	plannerRunsCode     bool // some table reaches something in the role planned
+	hasIndirectCaller   bool // an expression calls a function for which isIndirectCaller is true
+	plannerRunsCode     bool // some table has side effects for usePlanning
 }
 
-// Identity tells a Catalog from all others. Who keeps it does not keep the Catalog's memory.
-type Identity *byte
+// InstanceID identifies a Catalog, so that a cached result can say which catalog it came from. Catalogs that Fetch returns have the same
+// InstanceID only if they differ in nothing but LoginSettingsDigest. Keeping an InstanceID does not keep the Catalog's memory alive.
+type InstanceID *byte
 
-// Identity is nil for a nil Catalog.
-func (c *Catalog) Identity() Identity {
+// InstanceID is nil for a nil Catalog.
+func (c *Catalog) InstanceID() InstanceID {
 	if c == nil {
 		return nil
 	}
-	return c.identity
+	return c.instanceID
 }
 
-// Reach says what a client's text can do through code that it does not show: what runs behind the names in it, and the bodies of DO.
-// Of the text's own doings it has Draws, ReadsSequences, Defines, AltersTable and Sticks; the others are package state's. A zero byte ends
-// the text. A text that is cut off is not covered: use All and Opaque.
+// IndirectEffectsOf returns what a client's SQL can do through code that it runs indirectly: the functions, triggers and other code that
+// its names lead to, and the bodies of DO blocks. The result also has effects of the SQL itself, such as AdvancesSequence, ReadsCurrval,
+// RunsDDL, AltersTable and LeavesHiddenState. It leaves out those that package state tracks: the SQL's own SET statements, and the flags in
+// trackedInClientSQL.
 //
-// It allocates only for Settings that are merged or guessed, and for a DO.
-func (c *Catalog) Reach(sql []byte) Reach {
-	r := reader{c: c, source: source{l: sqltext.Lex(sql)}, own: true}
+// A zero byte ends the text. The result is not valid for a truncated text: use UnionOfAllEffects together with RunsOpaqueCode instead.
+//
+// IndirectEffectsOf allocates only in uncommon cases, such as to merge or guess the names of settings, or for a DO block.
+func (c *Catalog) IndirectEffectsOf(sql []byte) SideEffects {
+	r := sqlAnalyzer{c: c, sourceText: sourceText{l: sqltext.NewLexer(sql)}, isClientSQL: true}
 	if c == nil {
-		r.Does = unknown
-	} else if r.quick() {
-		return r.Reach
+		r.Flags = unknownCodeEffects
+	} else if r.tryFastPath() {
+		return r.SideEffects
 	} else {
-		r.Reach = c.always
+		r.SideEffects = c.commonEffects
 	}
-	r.run()
-	if r.Does&Opaque != 0 {
-		r.Does |= Draws
-		if sqltext.MayNameAdvisoryLock(sql) { // It may be an argument that becomes dynamic SQL.
-			r.Does |= TakesLocks
+	r.analyze()
+	if r.Flags&RunsOpaqueCode != 0 {
+		r.Flags |= AdvancesSequence
+		if sqltext.MentionsSessionAdvisoryLock(sql) { // The lock call may be in an argument that becomes dynamic SQL.
+			r.Flags |= MayTakeSessionLock
 		}
-		if sqltext.MayAskForSequenceValue(sql) {
-			r.Does |= ReadsSequences
+		if sqltext.MayCallCurrvalInString(sql) {
+			r.Flags |= ReadsCurrval
 		}
 	}
-	if r.Does&(Opaque|Defines) != 0 {
-		r.guess()
+	if r.Flags&(RunsOpaqueCode|RunsDDL) != 0 {
+		r.guessSettingNames()
 	}
-	r.Does &^= depends
-	return r.Reach
+	r.Flags &^= sessionDependent
+	return r.SideEffects
 }
 
-// All is the union of what any statement can reach.
-func (c *Catalog) All() Reach {
+// UnionOfAllEffects returns the union of the side effects that the database's code can have in any statement.
+func (c *Catalog) UnionOfAllEffects() SideEffects {
 	if c == nil {
-		return Reach{Does: unknown}
+		return SideEffects{Flags: unknownCodeEffects}
 	}
-	return c.all
+	return c.allEffects
 }
 
-// Everywhere is the part of every statement's Reach that does not depend on its text, such as the functions of users' casts.
-func (c *Catalog) Everywhere() Reach {
+// EffectsOfEveryStatement returns the side effects that every statement may have, whatever its text is. An example is a function that a
+// user-defined cast calls.
+func (c *Catalog) EffectsOfEveryStatement() SideEffects {
 	if c == nil {
-		return Reach{Does: unknown}
+		return SideEffects{Flags: unknownCodeEffects}
 	}
-	return c.always
+	return c.commonEffects
 }
 
-// AtLogin is what the database's login triggers can do.
-func (c *Catalog) AtLogin() Reach {
+// LoginTriggerEffects returns the side effects of the database's login triggers.
+func (c *Catalog) LoginTriggerEffects() SideEffects {
 	if c == nil {
-		return Reach{Does: unknown}
+		return SideEffects{Flags: unknownCodeEffects}
 	}
-	return c.login
+	return c.loginEffects
 }
 
-// Function is the Reach of a FunctionCall.
-func (c *Catalog) Function(oid uint32) Reach {
+// FastPathCallEffects returns the side effects of a FunctionCall message for the function with this OID.
+func (c *Catalog) FastPathCallEffects(oid uint32) SideEffects {
 	if c == nil {
-		return Reach{Does: unknown}
+		return SideEffects{Flags: unknownCodeEffects}
 	}
-	r := c.always
-	if at, found := c.functions[oid]; found {
-		r.Add(c.reaches[at])
+	r := c.commonEffects
+	if at, found := c.functionEffects[oid]; found {
+		r.Merge(c.effects[at])
 	} else if oid >= firstUserOID {
-		r.Does |= unknown
+		r.Flags |= unknownCodeEffects
 	}
-	r.Does |= c.builtins[oid]
+	r.Flags |= c.builtinEffects[oid]
 	return r
 }
 
-// Type is what a parameter reaches whose type a Parse gives by its OID: the checks of domains.
-func (c *Catalog) Type(oid uint32) Reach {
+// ParameterTypeEffects returns the side effects of a parameter whose type a Parse message gives by OID. They come from the checks of
+// domains.
+func (c *Catalog) ParameterTypeEffects(oid uint32) SideEffects {
 	switch {
 	case oid < firstUserOID:
-		return Reach{}
+		return SideEffects{}
 	case c == nil:
-		return Reach{Does: unknown}
+		return SideEffects{Flags: unknownCodeEffects}
 	}
-	return c.reaches[c.types[oid]]
+	return c.effects[c.typeEffects[oid]]
 }
 
-// CachedSequences reports whether a sequence may have a CACHE above 1, whose numbers DISCARD SEQUENCES would waste.
-func (c *Catalog) CachedSequences() bool { return c == nil || c.cached }
+// MayHaveCachedSequences reports whether a sequence may have a CACHE above 1, whose numbers DISCARD SEQUENCES would waste.
+func (c *Catalog) MayHaveCachedSequences() bool { return c == nil || c.hasCachedSequences }
 
-// NeedsCustomPlans reports whether a generic plan may do other things than a plan for the values of the parameters. It locks every
-// partition of a table, and with an index type of an extension, such as pgvector's, it may find other rows.
+// NeedsCustomPlans reports whether a generic plan may behave differently from a custom plan in this database. A generic plan locks every
+// partition of a table. With an extension's index type, such as pgvector's, it may also find other rows.
 func (c *Catalog) NeedsCustomPlans() bool { return c == nil || c.snapshot == nil || c.needsCustomPlans }
 
-// Suspect is code that makes the statements pay that can reach it.
-type Suspect struct {
-	// Name is a function's, with its schema, or says what else it is: "default of public.orders".
-	Name      string
-	Does      Effects
-	Why       string
-	ReachedBy string // what runs it without the client naming it; "" if nothing does
-	Extension string // to which it belongs
+// StatefulCode describes a function or stored expression that has one of the costlyEffects, such as changing the session's settings. Every
+// statement that can run such code is more expensive for Fencepost.
+type StatefulCode struct {
+	// Name is the schema-qualified name of a function, or a description of other code, such as "default of public.orders".
+	Name            string
+	Flags           EffectFlags
+	Reason          string
+	IndirectCallers string // a few of the functions, triggers and other objects that run the code; "" if there are none
+	Extension       string // the extension to which the code belongs, if any
 }
 
-// Suspects are sorted by name, users' before extensions'. They belong to the Catalog.
-func (c *Catalog) Suspects() []Suspect {
+// StatefulCode returns the database's stateful code: first the users' own, then that of each extension, each group sorted by name. The
+// slice belongs to the Catalog.
+func (c *Catalog) StatefulCode() []StatefulCode {
 	if c == nil {
 		return nil
 	}
-	return c.suspects
+	return c.statefulCode
 }
 
-// Functions is the number of functions, procedures and aggregates that are not built in.
-func (c *Catalog) Functions() int {
+// UserFunctionCount is the number of functions, procedures and aggregates that are not built in.
+func (c *Catalog) UserFunctionCount() int {
 	if c == nil {
 		return 0
 	}
-	return c.count
+	return c.functionCount
 }
 
-// privilegedPrefixes begin settings that take a privilege, of modules which the look's connection need not have loaded.
-var privilegedPrefixes = []string{"auto_explain.", "pg_stat_statements.", "pgaudit.", "plperl.", "pltcl.", "plpgsql.variable_conflict",
+// privilegedSettingPrefixes are prefixes of settings that only a privileged user may set. They belong to modules that the connection used
+// by Fetch may not have loaded, so the settings can be missing from Catalog.userSettable.
+var privilegedSettingPrefixes = []string{"auto_explain.", "pg_stat_statements.", "pgaudit.", "plperl.", "pltcl.", "plpgsql.variable_conflict",
 	"postgis.gdal_", "postgis.enable_outdb_rasters"}
 
-// setting is the Reach of a change of one for the session.
-func (c *Catalog) setting(name string) Reach {
+// effectsOfSet returns the side effects of changing the named setting for the rest of the session. c may be nil.
+func (c *Catalog) effectsOfSet(name string) SideEffects {
 	settable, declared := name == "role", name == "role"
 	if c != nil && !declared {
-		settable, declared = c.settable[name]
+		settable, declared = c.userSettable[name]
 	}
 	if !declared && strings.Contains(name, ".") {
 		settable = true
-		for _, prefix := range privilegedPrefixes {
+		for _, prefix := range privilegedSettingPrefixes {
 			settable = settable && !strings.HasPrefix(name, prefix)
 		}
 	}
 	if !settable {
-		return Reach{Does: SetsAny}
+		return SideEffects{Flags: SetsAnySetting}
 	}
-	return Reach{Does: Sets, Settings: []string{name}}
+	return SideEffects{Flags: SetsNamedSettings, ChangedSettings: []string{name}}
 }

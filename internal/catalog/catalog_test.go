@@ -13,12 +13,12 @@ import (
 // of builds a catalog from rows with bars between their columns.
 func of(tb testing.TB, rows ...string) *Catalog {
 	tb.Helper()
-	return readRows(tb, Options{}, append([]string{"N|2200|public", "L|14|sql", "L|99|plpgsql"}, rows...))
+	return readRows(tb, FetchOptions{}, append([]string{"N|2200|public", "L|14|sql", "L|99|plpgsql"}, rows...))
 }
 
-func readRows(tb testing.TB, o Options, rows []string) *Catalog {
+func readRows(tb testing.TB, o FetchOptions, rows []string) *Catalog {
 	tb.Helper()
-	c, _, err := Read(append(append(fakecatalog.Rows{"F|1|0"}, rows...), "Z|0"), nil, o)
+	c, _, err := Fetch(append(append(fakecatalog.Rows{"F|1|0"}, rows...), "Z|0"), nil, o)
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -47,7 +47,7 @@ func TestReachDoesNotAllocate(t *testing.T) {
 	for _, c := range []*Catalog{nil, of(t), small(t, false), small(t, true)} {
 		for _, text := range usual {
 			sql := []byte(text)
-			if n := testing.AllocsPerRun(10, func() { c.Reach(sql) }); n != 0 {
+			if n := testing.AllocsPerRun(10, func() { c.IndirectEffectsOf(sql) }); n != 0 {
 				t.Errorf("%v allocations for %s", n, text)
 			}
 		}
@@ -60,7 +60,7 @@ func BenchmarkReach(b *testing.B) {
 			b.Run(fmt.Sprint([]string{"empty", "trigger", "view"}[i], "/", j), func(b *testing.B) {
 				sql := []byte(text)
 				for b.Loop() {
-					c.Reach(sql)
+					c.IndirectEffectsOf(sql)
 				}
 			})
 		}
@@ -74,7 +74,7 @@ func TestWithoutACatalog(t *testing.T) {
 		"SELECT lastval(), f('app.x')":          "replaceable,draws,reads_sequences,folds,opaque app.x",
 		"DO 'BEGIN SET app.y = 1; LOAD x; END'": "replaceable,sets,sticks,draws,folds,defines,opaque app.y",
 	} {
-		if got := c.Reach([]byte(text)).String(); got != want {
+		if got := c.IndirectEffectsOf([]byte(text)).String(); got != want {
 			t.Errorf("%s: %s, want %s", text, got, want)
 		}
 	}
@@ -89,7 +89,7 @@ func TestSequenceCallInAnArgument(t *testing.T) {
 		"SELECT * FROM run('') AS currval(a)":   false,
 		"SELECT run('') -- lastval()":           false,
 	} {
-		if got := None.Reach([]byte(text)).Does&ReadsSequences != 0; got != want {
+		if got := NotLoaded.IndirectEffectsOf([]byte(text)).Flags&ReadsCurrval != 0; got != want {
 			t.Errorf("%s: reads sequences: %t, want %t", text, got, want)
 		}
 	}
@@ -97,7 +97,7 @@ func TestSequenceCallInAnArgument(t *testing.T) {
 
 func TestSequenceIsTheName(t *testing.T) {
 	c := small(t, false)
-	sequence := func(sql string) uint32 { return c.Reach([]byte(sql)).Sequence }
+	sequence := func(sql string) uint32 { return c.IndirectEffectsOf([]byte(sql)).SequenceKey }
 	if a := sequence("INSERT INTO t VALUES (1)"); a == 0 || a != sequence(`COPY public."t" FROM STDIN`) || a == sequence("SELECT nextval('a')") ||
 		sequence("SELECT nextval('b')") == sequence("SELECT nextval('c')") || sequence("SELECT 1") != 0 {
 		t.Error("names and hashes do not go together")
@@ -106,11 +106,11 @@ func TestSequenceIsTheName(t *testing.T) {
 
 func TestTooManySettingsPinNobody(t *testing.T) {
 	var body strings.Builder
-	for i := range MaxSettings + 1 {
+	for i := range MaxSettingNames + 1 {
 		fmt.Fprintf(&body, "SET app.x%d = 1;", i)
 	}
 	c := of(t, "P|16384|f|2200|14", "X|f|16384|7|16384|||"+body.String())
-	if r := c.Reach([]byte("SELECT f()")); r.Does&(SetsComputed|SetsAny) != SetsAny || len(r.Settings) > MaxSettings || len(c.All().Settings) > MaxSettings {
+	if r := c.IndirectEffectsOf([]byte("SELECT f()")); r.Flags&(SetsComputedName|SetsAnySetting) != SetsAnySetting || len(r.ChangedSettings) > MaxSettingNames || len(c.UnionOfAllEffects().ChangedSettings) > MaxSettingNames {
 		t.Error(r)
 	}
 }
@@ -125,8 +125,8 @@ func TestGlobalsOfOtherLanguages(t *testing.T) {
 		{"pltcl", "set GD(a) 1", true}, {"pltcl", "return $1", false},
 		{"plv8", "plv8.cache = {}", true}, {"plv8", "return plv8.execute('SELECT 1')", false}, {"plv8", "plv8.execute('SELECT setseed(0)')", true},
 	} {
-		r := of(t).Reach([]byte("DO LANGUAGE " + test.language + " $body$" + test.body + "$body$"))
-		if r.Does&Opaque == 0 || (r.Does&Sticks != 0) != test.sticks {
+		r := of(t).IndirectEffectsOf([]byte("DO LANGUAGE " + test.language + " $body$" + test.body + "$body$"))
+		if r.Flags&RunsOpaqueCode == 0 || (r.Flags&LeavesHiddenState != 0) != test.sticks {
 			t.Errorf("%s: %v", test.body, r)
 		}
 	}
@@ -140,8 +140,8 @@ func TestNestedTexts(t *testing.T) {
 		"EXECUTE x 'set_config(' || ", "FOR EXECUTE '$1' INTO ", "FOR EXECUTE '$1' USING ", "DECLARE a text := (", "EXECUTE a || b; ",
 		"LOOP ALTER TABLE t SET ( ", "LOOP ALTER TABLE t ADD c int, "} {
 		text := strings.Repeat(piece, 200_000/len(piece))
-		c.Reach([]byte(text))
-		c.Reach([]byte("DO $$BEGIN " + text + "$$"))
+		c.IndirectEffectsOf([]byte(text))
+		c.IndirectEffectsOf([]byte("DO $$BEGIN " + text + "$$"))
 	}
 }
 
@@ -160,17 +160,17 @@ func FuzzReach(f *testing.F) {
 	catalogs := []*Catalog{of(f), small(f, false)}
 	f.Fuzz(func(t *testing.T, text string) {
 		for _, c := range catalogs {
-			r := reader{c: c, source: source{l: sqltext.Lex([]byte(text))}, own: true}
+			r := sqlAnalyzer{c: c, sourceText: sourceText{l: sqltext.NewLexer([]byte(text))}, isClientSQL: true}
 			slow := r
-			if slow.run(); r.quick() && !slow.l.Unsure && slow.Does&(Sticks|ReadsSequences)&^r.Does != 0 {
-				t.Errorf("quickly %v, slowly %v", r.Reach, slow.Reach)
+			if slow.analyze(); r.tryFastPath() && !slow.l.Ambiguous && slow.Flags&(LeavesHiddenState|ReadsCurrval)&^r.Flags != 0 {
+				t.Errorf("quickly %v, slowly %v", r.SideEffects, slow.SideEffects)
 			}
-			c.Reach([]byte(text))
+			c.IndirectEffectsOf([]byte(text))
 		}
 		for _, language := range []string{"sql", "plpgsql", "plperl"} {
-			readSource(&code{}, []byte(text), language)
+			analyzeFunctionSource(&bodyAnalysis{}, []byte(text), language)
 		}
-		readTree(&code{}, []byte(text))
-		Read(fakecatalog.Rows(strings.Split("F|1|0\n"+text+"\nZ|0", "\n")), nil, Options{ForReads: true})
+		analyzeNodeTree(&bodyAnalysis{}, []byte(text))
+		Fetch(fakecatalog.Rows(strings.Split("F|1|0\n"+text+"\nZ|0", "\n")), nil, FetchOptions{ForStandbyReads: true})
 	})
 }

@@ -1,32 +1,48 @@
-// Package catalog knows what the code in a database can do to a session, and which statements can run that code without showing it.
-// It is pure.
+// Package catalog knows what the code in a database can do to a session, and which statements can run that code indirectly, for example
+// through a trigger or a view. It is pure: all I/O is left to the caller's Querier.
 //
-// Read sends simple queries on any connection to a server, and builds a Catalog. Catalog.Reach then answers for a client's text.
+// Fetch sends simple queries on any connection to a server, and builds a Catalog. Catalog.IndirectEffectsOf then returns the SideEffects of
+// a client's SQL. The main files are:
 //
-//	read.go                compares checksums, and fetches the rows that have changed; sections.go and queries.go have the SQL
-//	response.go            packs rows into chunks (chunk.go) as they arrive; bodies.go analyses each distinct text among them once
-//	snapshot.go            the chunks that a Catalog keeps for the next Read
-//	memory.go              estimates the size of all this, for Options.MaxBytes
-//	reader.go …            reads SQL and PL/pgSQL, clients' texts and functions' bodies alike: what they do, which names they use, and how
-//	dynamic.go             reads the SQL of EXECUTE; builttext.go evaluates its expression, with quoting.go and variables.go
-//	spellings.go           calls that look like columns; plainddl.go has the DDL that leaves a catalog current
-//	purity.go              whether an IMMUTABLE function depends on the session; literals.go does the same for literals
-//	trees.go               the same for what the server keeps parsed: defaults, checks, views, policies, rules, BEGIN ATOMIC
-//	build.go …             joins these to a graph, whose nodes are an object or a name in one role, and closes it
-//	indirect.go            adds what the planner evaluates, and what functions such as pg_input_is_valid run
-//	newtables.go           adds plain tables to a Catalog without a new graph
-//	newcode.go             what statements can leave by one Catalog, and could not by an earlier one
-//	builtins.go            what is known of PostgreSQL's own functions; extensions.go of those in C and other languages
-//	local.go               what is known to stay inside its transaction
+//	catalog.go                     the Catalog and its lookups; sideeffects.go has the effects that they return
+//	fetch.go                       compares checksums, and fetches the rows that have changed
+//	fetchqueries.go                builds the SQL for that, from the sections in systemcatalogqueries.go
+//	fetchresponse.go               packs rows into chunks (rowchunk.go) as they arrive
+//	bodycache.go                   analyses each distinct piece of code once
+//	rowsnapshot.go                 the chunks that a Catalog keeps for the next Fetch
+//	changecheck.go                 compares the checksums for a caller that cannot block
+//	memoryestimate.go              estimates the memory of a Catalog and of its build, for FetchOptions.MaxBytes
+//	sqlanalyzer.go …               analyses SQL and PL/pgSQL, from clients and in functions: its effects, and the names that it uses
+//	dynamicsql.go                  analyses the SQL of EXECUTE, whose expression evaldynamicsqlstrings.go evaluates
+//	columnorfunctioncall.go        function calls that look like columns
+//	harmlessddl.go                 recognizes the DDL that leaves a catalog current
+//	sessiondependentimmutables.go  whether an IMMUTABLE function depends on the session
+//	sessiondependentliterals.go    whether a literal in a function does
+//	resetstartupsettings.go        which of a client's startup settings a function may reset
+//	nodetree.go                    analyses the code that the server stores parsed: defaults, checks, views, policies, rules, BEGIN ATOMIC
+//	graphbuilder.go …              joins the analyses into a call graph (callgraph.go), and propagates side effects to callers
+//	plannerandtypeinputcalls.go    adds the code that the planner evaluates, and the code that functions such as pg_input_is_valid run
+//	statefulcodereport.go          lists the code that makes statements more expensive
+//	addtableswithoutrebuild.go     adds plain tables to a Catalog without a full build
+//	effectssinceoldcatalog.go      the lasting side effects that one Catalog shows and an earlier one did not
+//	builtinfunctions.go            the effects of PostgreSQL's own functions; extensioneffects.go has those of C and other languages
+//	externaleffects.go             which code may have effects that a rollback does not undo
+//	writecheck.go                  whether SQL can write; noeffectbuiltins.go knows the built-in functions that cannot
+//	guesswithoutcatalog.go         what is assumed about a database whose catalog has not been fetched
+//	recordandrechecklogin.go       what a server decides at a login, and whether a new login would begin in the same way
 //
-// A look for reads also finds which texts a standby answers as the primary would, and a Chooser tells for each.
+// With FetchOptions.ForStandbyReads, a Catalog also knows which reads are standby-safe: a standby answers them as the primary would. A
+// ReadClassifier decides that for each text.
 //
-//	choice.go              the verdict, its reasons, and what is remembered of it
-//	choicetext.go          finds the relations, calls, types and operators in a text, and choicenames.go looks them up
-//	choicetree.go          the same for what the server keeps parsed
-//	choicebuild.go         gives each name the reason of all that is behind it; choicerows.go has what is behind each kind of object
-//	choicewords.go         PostgreSQL's own functions, by what a standby makes of them
+//	standbysafe.go             the ReadClassifier, its cache, and the reasons for which a text stays on the primary
+//	standbysafescanner.go      finds the relations, calls, types and operators in a text; standbysafescannames.go looks them up
+//	standbysafenodetree.go     finds them in the code that the server stores parsed
+//	standbysafegraph.go        propagates the reasons from objects to names; standbysafegraphobjects.go has what each object depends on
+//	standbysafebuiltins.go     classifies PostgreSQL's own functions by how they behave on a standby
+//	compareserverenvs.go       compares the default settings, collations and clocks of two servers
+//	findcustomsettingreads.go  finds the custom settings that a text reads, so that their defaults can be compared too
 //
-// Names count whatever their schema and arguments, and all names beyond ASCII count as one, since neither search_path nor
-// client_encoding is known here. So Reach errs towards too much. docs/session-state.md says what it can miss.
+// A name matches every object of that name, whatever its schema and arguments are, and all non-ASCII names count as one. The reason is that
+// this package knows neither search_path nor client_encoding. So IndirectEffectsOf errs towards reporting too much. docs/session-state.md
+// says what it can miss.
 package catalog

@@ -32,10 +32,10 @@ func checkIncremental(s *server) {
 
 // skipOIDs puts the next object into a later range of OIDs.
 func (s *server) skipOIDs(ranges int) {
-	s.exec(fmt.Sprintf("SELECT count(pg_nextoid('pg_am', 'oid', 'pg_am_oid_index')) FROM generate_series(1, %d)", ranges<<rangeBits))
+	s.exec(fmt.Sprintf("SELECT count(pg_nextoid('pg_am', 'oid', 'pg_am_oid_index')) FROM generate_series(1, %d)", ranges<<oidRangeBits))
 }
 
-// observed is a Connection that records the rows of sections, and runs one of some statements after each query.
+// observed is a Querier that records the rows of sections, and runs one of some statements after each query.
 type observed struct {
 	*server
 	afterQuery []string
@@ -46,7 +46,7 @@ type observed struct {
 func (o *observed) Query(sql string, take func([][]byte) error) error {
 	inSection := false
 	err := o.server.Query(sql, func(columns [][]byte) error {
-		if kind := row(columns).letter(0); kind == rowSection {
+		if kind := resultRow(columns).firstByte(0); kind == rowSection {
 			inSection = true
 		} else if inSection && kind != rowEnd {
 			o.rows = append(o.rows, fmt.Sprintf("%s", columns))
@@ -62,7 +62,7 @@ func (o *observed) Query(sql string, take func([][]byte) error) error {
 
 func (o *observed) read(last *Catalog) *Catalog {
 	o.Helper()
-	c, _, err := Read(o, last, Options{})
+	c, _, err := Fetch(o, last, FetchOptions{})
 	if err != nil {
 		o.Fatal(err)
 	}
@@ -103,7 +103,7 @@ func checkNewTablesNeedNoBuild(s *server) {
 		s.exec(test.ddl)
 		next := s.look(last)
 		s.reaches(next, test.verdict)
-		if wasBuilt := &next.suspects[0] != &last.suspects[0]; wasBuilt != test.needsBuild {
+		if wasBuilt := &next.statefulCode[0] != &last.statefulCode[0]; wasBuilt != test.needsBuild {
 			s.Errorf("%s: built anew: %v", test.ddl, wasBuilt)
 		}
 		last = next
@@ -183,22 +183,22 @@ func randomStatement(random *rand.Rand) string {
 
 // verdictsOf returns what a catalog says about all uses of the names in randomDDL.
 func verdictsOf(c *Catalog) (verdicts []string) {
-	var chooser Chooser
+	var chooser ReadClassifier
 	for _, form := range []string{"TABLE #", "INSERT INTO # VALUES (1)", "UPDATE # SET a = 1", "DELETE FROM #", "TRUNCATE #", "SELECT #(1)",
 		"SELECT NULL::_#", "SELECT @@@ NULL::#", "ALTER TABLE # ADD c int", "REFRESH MATERIALIZED VIEW #"} {
 		for _, kind := range "tpvmdfgh" {
 			for i := range namesOfAKind {
 				sql := []byte(strings.ReplaceAll(form, "#", string(kind)+strconv.Itoa(i)))
-				verdicts = append(verdicts, fmt.Sprintf("%s: %v; %v", sql, c.Reach(sql), chooser.Choose(c, sql)))
+				verdicts = append(verdicts, fmt.Sprintf("%s: %v; %v", sql, c.IndirectEffectsOf(sql), chooser.Classify(c, sql)))
 			}
 		}
 	}
 	var suspects []string
-	for _, s := range c.Suspects() {
-		suspects = append(suspects, s.Name+" "+s.Does.String())
+	for _, s := range c.StatefulCode() {
+		suspects = append(suspects, s.Name+" "+s.Flags.String())
 	}
 	slices.Sort(suspects)
-	return append(verdicts, fmt.Sprint(slices.Compact(suspects), c.All(), c.CachedSequences(), c.Functions()))
+	return append(verdicts, fmt.Sprint(slices.Compact(suspects), c.UnionOfAllEffects(), c.MayHaveCachedSequences(), c.UserFunctionCount()))
 }
 
 func checkRandomDDL(s *server, rounds int) {

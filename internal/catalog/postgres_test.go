@@ -63,7 +63,7 @@ func (s *server) exec(sql ...string) (last string) {
 	return last
 }
 
-// Query implements Connection. The query must leave the session as it was.
+// Query implements Querier. The query must leave the session as it was.
 func (s *server) Query(sql string, row func([][]byte) error) (refusal error) {
 	s.Helper()
 	s.sent = append(s.sent, 0)
@@ -101,7 +101,7 @@ func (s *server) Query(sql string, row func([][]byte) error) (refusal error) {
 func (s *server) try(last *Catalog) (c *Catalog, err error) {
 	s.Helper()
 	s.sent = nil
-	c, s.cost, err = Read(s, last, Options{ForReads: s.forReads})
+	c, s.cost, err = Fetch(s, last, FetchOptions{ForStandbyReads: s.forReads})
 	return c, err
 }
 
@@ -114,13 +114,15 @@ func (s *server) look(last *Catalog) *Catalog {
 	return c
 }
 
-func (r Reach) String() string {
-	names, _ := union(r.Settings, r.Guesses, 2*MaxSettings)
-	return strings.TrimSpace(r.Does.String() + " " + strings.Join(names, " "))
+func (r SideEffects) String() string {
+	names, _ := sortedUnion(r.ChangedSettings, r.GuessedSettings, 2*MaxSettingNames)
+	return strings.TrimSpace(r.Flags.String() + " " + strings.Join(names, " "))
 }
 
-// slowly is Reach without the quick look.
-func (c *Catalog) slowly(sql string) Reach { return c.Reach([]byte(";" + sql + ";;")) }
+// slowly is SideEffects without the quick look.
+func (c *Catalog) slowly(sql string) SideEffects {
+	return c.IndirectEffectsOf([]byte(";" + sql + ";;"))
+}
 
 func TestOnPostgreSQL(t *testing.T) {
 	t.Parallel()
@@ -145,7 +147,7 @@ func TestOnPostgreSQL(t *testing.T) {
 	}
 }
 
-// checkScript runs a file of cases, which empty lines divide. A line "text --> effects settings" is a text and its Reach, "-- from N" a
+// checkScript runs a file of cases, which empty lines divide. A line "text --> effects settings" is a text and its SideEffects, "-- from N" a
 // version of PostgreSQL; the others are run. The texts are run as well. Each case has a look, which builds on the one before.
 func checkScript(s *server, file string) {
 	script, err := os.ReadFile(file)
@@ -172,9 +174,9 @@ func checkScript(s *server, file string) {
 		for _, line := range checks {
 			text, want, _ := strings.Cut(line, " -->")
 			text, want = strings.TrimSpace(text), strings.TrimSpace(want)
-			got := c.Reach([]byte(text)).String()
+			got := c.IndirectEffectsOf([]byte(text)).String()
 			if text == "SUSPECTS" {
-				got = fmt.Sprint(c.Suspects())
+				got = fmt.Sprint(c.StatefulCode())
 			} else if slow := c.slowly(text).String(); slow != got {
 				s.Errorf("%s\n quickly %s\n  slowly %s", text, got, slow)
 			}
@@ -182,7 +184,7 @@ func checkScript(s *server, file string) {
 				s.Errorf("%s\n     got %s\n    want %s", text, got, want)
 			}
 			if !notRun.MatchString(text) {
-				left += s.holds(c.Reach([]byte(text)), text, dotted.FindAllString(strings.ToLower(section), -1))
+				left += s.holds(c.IndirectEffectsOf([]byte(text)), text, dotted.FindAllString(strings.ToLower(section), -1))
 			}
 		}
 	}
@@ -197,8 +199,8 @@ var (
 	dotted = regexp.MustCompile(`\b(app|m|a|b|c)\.\w+`)
 )
 
-// holds runs a text, and checks that its Reach covers what it has left in the session. It returns 1 if there was anything.
-func (s *server) holds(r Reach, text string, names []string) int {
+// holds runs a text, and checks that its SideEffects covers what it has left in the session. It returns 1 if there was anything.
+func (s *server) holds(r SideEffects, text string, names []string) int {
 	s.Helper()
 	s.exec("DISCARD ALL", "SET max_stack_depth = '100kB'; SET statement_timeout = '20s'")
 	_, _ = s.conn.Exec(s.Context(), text).ReadAll() // one that fails may leave something, too
@@ -211,8 +213,8 @@ func (s *server) holds(r Reach, text string, names []string) int {
 		left = append(left, "draws")
 	}
 	for _, what := range left {
-		anySetting := r.Does&SetsComputed != 0 || r.Does&SetsAny != 0 && !strings.Contains(what, ".")
-		if !strings.Contains(r.Does.String(), what) && !slices.Contains(slices.Concat(r.Settings, r.Guesses), what) && (!anySetting || what == "keeps" || what == "draws") {
+		anySetting := r.Flags&SetsComputedName != 0 || r.Flags&SetsAnySetting != 0 && !strings.Contains(what, ".")
+		if !strings.Contains(r.Flags.String(), what) && !slices.Contains(slices.Concat(r.ChangedSettings, r.GuessedSettings), what) && (!anySetting || what == "keeps" || what == "draws") {
 			s.Errorf("%s has left %s, and reaches %v", text, what, r)
 		}
 	}

@@ -22,7 +22,7 @@ import (
 // were loaded, whatever their file says by now.
 func (c *Config) Again() (*Config, error) {
 	next, startErr := c.origin.parse(c.Path, []byte(c.source.Reveal()), osSecrets{dir: filepath.Dir(c.Path)})
-	next, err := c.successor(next, startErr)
+	next, err := c.reconcileReloaded(next, startErr)
 	if err != nil {
 		return nil, err
 	}
@@ -96,8 +96,8 @@ type accessFiles struct {
 func (f accessFiles) Read(path string) ([]byte, error) {
 	text, err := f.r.secrets.text(path)
 	data := []byte(text)
-	if n := textfile.StrayCR(data); n > 0 {
-		f.r.warn(fmt.Sprintf("%s:%d: %s", path, n, textfile.StrayRule), nil, "fencepost", f.key)
+	if n := textfile.FirstStrayCRLine(data); n > 0 {
+		f.r.warn(fmt.Sprintf("%s:%d: %s", path, n, textfile.StrayCRWarning), nil, "fencepost", f.key)
 	}
 	return data, err
 }
@@ -153,7 +153,7 @@ func (r *reader) warnOfRules(c *Config) {
 			warn(rule.At + ": " + rule.Instead + refused)
 		}
 		if rule.LDAP != nil && looksLikeReference(rule.LDAP.BindPassword) {
-			r.warnOfPassword(rule.LDAP.BindPassword, rule.At+": "+literalSecretRule, "fencepost", "auth_hba_file")
+			r.warnOfReferenceLikePassword(rule.LDAP.BindPassword, rule.At+": "+literalSecretRule, "fencepost", "auth_hba_file")
 		}
 		if rule.Map != "" && !c.Maps.Has(rule.Map) {
 			warn(fmt.Sprintf("%s: there is no map %q in auth_ident_file%s", rule.At, rule.Map, refused))
@@ -252,8 +252,8 @@ func (c *Config) Lookup(database string) (l Lookup, ok bool) {
 	if l.User == "" || l.Database == nil {
 		return l, false
 	}
-	if u := c.Users[l.User]; u != nil && u.forServers().logsIn() {
-		l.Password = u.forServers()
+	if u := c.Users[l.User]; u != nil && u.serverLoginSecret().logsIn() {
+		l.Password = u.serverLoginSecret()
 	}
 	return l, true
 }
@@ -268,7 +268,7 @@ func (r *reader) validateLookups(c *Config) {
 					_, ok := running.Database(dbname)
 					return ok
 				}
-				r.asRemoval(existed, func() {
+				r.markProblemsAsRemovals(existed, func() {
 					r.strict("must be the name of a [databases.NAME] section"+DidYouMean(dbname, sortedKeys(c.Databases)), dbname, at("auth_dbname")...)
 				})
 			}
@@ -276,11 +276,11 @@ func (r *reader) validateLookups(c *Config) {
 		if query != "" && !strings.Contains(query, "$1") {
 			r.strict("must have $1, which stands for the user's name", query, at("auth_query")...)
 		}
-		if u := c.Users[user]; user != "" && u != nil && u.forServers().IsSet() && !u.forServers().logsIn() {
+		if u := c.Users[user]; user != "" && u != nil && u.serverLoginSecret().IsSet() && !u.serverLoginSecret().logsIn() {
 			lostSection := func(running *Config) bool {
-				return u.listed && running.Users[user] != nil && !running.Users[user].listed
+				return u.isFromAuthFile && running.Users[user] != nil && !running.Users[user].isFromAuthFile
 			}
-			r.asRemoval(lostSection, func() {
+			r.markProblemsAsRemovals(lostSection, func() {
 				r.strict("must be a user whose password is known: a SCRAM verifier is not enough to log in to a server", user, at("auth_user")...)
 			})
 		}
@@ -294,7 +294,7 @@ func (r *reader) validateLookups(c *Config) {
 		db := c.Databases[name]
 		check(db.AuthUser, db.AuthQuery, db.AuthDBName, "databases", name)
 		if (db.AuthQuery != "" || db.AuthDBName != "") && cmp.Or(db.AuthUser, f.AuthUser) == "" {
-			r.asRemoval((*Config).looksUp, func() {
+			r.markProblemsAsRemovals((*Config).looksUp, func() {
 				r.strict("must be set, here or in [fencepost]: it runs auth_query", nil, "databases", name, "auth_user")
 			})
 		}

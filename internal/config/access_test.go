@@ -129,7 +129,7 @@ func FuzzUserlist(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, line string) {
-		name, secrets, rule := userlistLine(line)
+		name, secrets, rule := parseUserlistLine(line)
 		if none := [2]string{}; rule != "" && name != "" || name == "" && secrets != none && rule == "" {
 			t.Errorf("%q: %q, %q, %q", line, name, secrets, rule)
 		}

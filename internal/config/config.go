@@ -1,13 +1,13 @@
 // Package config reads Fencepost's settings file (fencepost.toml) and answers what holds for a database and a user.
 //
-// The settings are the fields of Fencepost, Shard, Database, User, Fleet and Peer. A field's comment and tags are the
+// The settings are the fields of Fencepost, Shard, Database, User, Fleet and CancelPeer. A field's comment and tags are the
 // single source of its meaning, key, unit, default, range and reloadability: decoding, validation, SHOW CONFIG (Rows),
 // reload (Changes, Reloaded) and the commented example file (Example) are all derived from them.
 //
 // Tags: key (the TOML key), default (as it would be written, without quotes; absent: inherited or none), min and max
 // (inclusive, in the field's type), unit (where the type does not say it), reload ("yes", or "restart" when only a new
 // process applies a change), example (the value Example shows where there is no default), group (the heading in Example
-// that begins here), compare (a Comparison; without it, the members of a fleet do not compare the setting).
+// that begins here), compare (a FleetMismatchKind; without it, the members of a fleet do not compare the setting).
 //
 // Nothing is ever corrected: a file either holds, or Load returns every problem in it.
 package config
@@ -40,7 +40,7 @@ type Config struct {
 	// Fleet is the section [fleet]; nil: none.
 	Fleet *Fleet
 	// Peers by peer_id: the sections [peers.NUMBER].
-	Peers map[int]*Peer
+	Peers map[int]*CancelPeer
 
 	// Rules and Maps say who may log in how, with auth_type = "hba"; else nil.
 	Rules *hba.Rules
@@ -53,8 +53,8 @@ type Config struct {
 	// Half is a key or certificate file that Set keeps until the next Set names the other of the pair: its key and value.
 	Half [2]string
 
-	emptyFiles []Problem            // the empty files that need a RELOAD, as Again reports them
-	keptLogins map[string]keptLogin // by shard
+	emptyFiles []Problem                       // the empty files that need a RELOAD, as Again reports them
+	keptLogins map[string]retainedMonitorLogin // by shard
 
 	balancers []netip.Prefix // proxy_protocol_networks
 	warnings  []Problem
@@ -121,9 +121,9 @@ func (o origin) parse(path string, data []byte, secrets secretSource) (*Config, 
 // Reload reads the file again, in the form in which it was.
 func (c *Config) Reload() (*Config, error) {
 	if c.origin.made != nil {
-		return c.successor(c.origin.made.Load(c.Path))
+		return c.reconcileReloaded(c.origin.made.Load(c.Path))
 	}
-	return c.successor(Load(c.Path))
+	return c.reconcileReloaded(Load(c.Path))
 }
 
 // Translation is a settings file in this package's form that was made of one in another.
@@ -146,7 +146,7 @@ func (c *Config) IsOfURL() bool { return c.origin.made != nil && c.origin.made.I
 // Parse is Parse for the text, with problems and warnings at the lines of the original. path is the original's.
 func (t *Translation) Parse(path string) (*Config, error) {
 	c, err := origin{made: t}.parse(path, []byte(t.Text), osSecrets{dir: filepath.Dir(path)})
-	if problems, ok := errors.AsType[*Problems](err); ok && !MayReload(err) {
+	if problems, ok := errors.AsType[*Problems](err); ok && !IsTolerableOnReload(err) {
 		for _, cause := range t.Causes {
 			if i := slices.IndexFunc(problems.List, func(p Problem) bool { return p.At == cause.At }); i >= 0 {
 				problems.List = slices.Insert(problems.List, i, cause)

@@ -273,7 +273,7 @@ func TestHosts(t *testing.T) {
 		}
 		h := Host{Addr: addr}
 		host, port := h.HostPort()
-		network, endpoint := h.Endpoint()
+		network, endpoint := h.DialAddress()
 		if host != test.host || network != test.network || endpoint != test.endpoint || !strings.HasSuffix(addr, fmt.Sprintf(":%d", port)) {
 			t.Errorf("%q: host %q port %d, %s %q", test.written, host, port, network, endpoint)
 		}

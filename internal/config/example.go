@@ -69,7 +69,7 @@ func Example() string {
 
 	paragraph(&b, "\n", "Another process to forward cancel requests to, named by its peer_id. A fleet needs none of these.")
 	b.WriteString("#[peers.2]\n")
-	exampleSection(&b, "peers", peerSettings, reflect.TypeFor[Peer]())
+	exampleSection(&b, "peers", peerSettings, reflect.TypeFor[CancelPeer]())
 	return b.String()
 }
 

@@ -21,12 +21,12 @@ var update = flag.Bool("update", false, "rewrite fielddocs.go and docs/fencepost
 const exampleFile = "../../docs/fencepost.toml"
 
 // sectionStructs are the structs that hold settings, by section.
-var sectionStructs = map[string]string{"Fencepost": "fencepost", "Shard": "shards", "Database": "databases", "User": "users", "Fleet": "fleet", "Peer": "peers"}
+var sectionStructs = map[string]string{"Fencepost": "fencepost", "Shard": "shards", "Database": "databases", "User": "users", "Fleet": "fleet", "CancelPeer": "peers"}
 
 // TestFieldDocs keeps fielddocs.go equal to the comments of the struct fields, which are what people read and edit.
 func TestFieldDocs(t *testing.T) {
 	docs := map[string]string{}
-	for _, file := range []string{"fencepost.go", "shards.go", "sections.go", "fleet.go"} {
+	for _, file := range []string{"mainsection.go", "shardsection.go", "databaseusersections.go", "fleetsection.go"} {
 		parsed, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ParseComments)
 		if err != nil {
 			t.Fatal(err)
@@ -138,7 +138,7 @@ func TestExampleComplete(t *testing.T) {
 	if err != nil {
 		t.Fatalf("example with a fleet: %v", err)
 	}
-	if len(c.Fleet.Keys()) != 1 || c.Fencepost.PeerID != 1 || c.Peers[2].Addr == "" {
+	if len(c.Fleet.EncryptionKeys()) != 1 || c.Fencepost.PeerID != 1 || c.Peers[2].Addr == "" {
 		t.Errorf("fleet of the example: %+v, peers %v", c.Fleet, c.Peers)
 	}
 }

@@ -15,7 +15,7 @@ type setting struct {
 	goName                                   string
 	index                                    int
 	goType                                   reflect.Type
-	compare                                  Comparison
+	compare                                  FleetMismatchKind
 }
 
 // settingsOf lists the settings of a section's struct in the order of its fields.
@@ -31,7 +31,7 @@ func settingsOf(section reflect.Type) []setting {
 		list = append(list, setting{
 			key: key, unit: f.Tag.Get("unit"), def: def, min: f.Tag.Get("min"), max: f.Tag.Get("max"),
 			example: f.Tag.Get("example"), group: f.Tag.Get("group"), hasDefault: hasDefault, reloadable: f.Tag.Get("reload") == "yes",
-			goName: f.Name, goType: f.Type, index: i, compare: Comparison(f.Tag.Get("compare")),
+			goName: f.Name, goType: f.Type, index: i, compare: FleetMismatchKind(f.Tag.Get("compare")),
 		})
 	}
 	return list
@@ -43,7 +43,7 @@ var (
 	databaseSettings  = settingsOf(reflect.TypeFor[Database]())
 	userSettings      = settingsOf(reflect.TypeFor[User]())
 	fleetSettings     = settingsOf(reflect.TypeFor[Fleet]())
-	peerSettings      = settingsOf(reflect.TypeFor[Peer]())
+	peerSettings      = settingsOf(reflect.TypeFor[CancelPeer]())
 )
 
 // settingNamed finds a key among the settings of a section.

@@ -64,17 +64,17 @@ func checkShard(t *testing.T, c *Config, name string, shard *Shard) {
 		if h.Role == RoleAny {
 			unasked++
 		}
-		seen[h.Canonical()] = true
+		seen[h.CanonicalAddr()] = true
 	}
 	if shard.Name != name || len(shard.Hosts) == 0 || len(seen) != len(shard.Hosts) || unasked > 0 && len(shard.Hosts) > 1 ||
-		shard.HasRoles() != (unasked == 0) {
+		shard.IsMonitored() != (unasked == 0) {
 		t.Fatalf("shard %q: %+v", name, shard)
 	}
 	if shard.EvidenceTTL < 2*shard.RoleCheckInterval || shard.UnhealthyAfter < 2*shard.RoleCheckInterval ||
 		!(shard.FailoverDisconnectRatio >= 0 && shard.FailoverDisconnectRatio <= 1) || shard.ConnectConcurrency < 1 {
 		t.Fatalf("shard %q: %+v", name, shard)
 	}
-	if user, password, dbname, ok := c.MonitorLogin(shard); shard.HasRoles() && (!ok || user == "" || dbname == "") || password.IsSet() && !password.Plaintext() {
+	if user, password, dbname, ok := c.MonitorLogin(shard); shard.IsMonitored() && (!ok || user == "" || dbname == "") || password.IsSet() && !password.Plaintext() {
 		t.Fatalf("nobody asks the hosts of %q: %q %q %v", name, user, dbname, ok)
 	}
 }

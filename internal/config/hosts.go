@@ -12,7 +12,7 @@ import (
 func (r *reader) hosts(raw any, at []string) []Host {
 	elements, ok := elementsOf(raw)
 	if !ok {
-		r.problem(cmp.Or(urlRule(raw), `must be a list, such as ["127.0.0.1:5432"]`), nil, at...)
+		r.problem(cmp.Or(urlAsHostsHint(raw), `must be a list, such as ["127.0.0.1:5432"]`), nil, at...)
 		return nil
 	}
 	var hosts []Host
@@ -52,7 +52,7 @@ func listRule(hosts []Host) string {
 		if h.Addr == "" {
 			return "" // wrong by itself
 		}
-		key := h.Canonical()
+		key := h.CanonicalAddr()
 		if seen[key] {
 			return fmt.Sprintf("must name each address once, not %s twice", h.Addr)
 		}
@@ -72,10 +72,10 @@ func parseHost(raw any) (Host, string) {
 	case string:
 		addr, ok := parseAddr(written)
 		if !ok && strings.Contains(written, ",") {
-			return Host{}, cmp.Or(urlRule(raw), `must have each address in its own quotes, such as ["pg1:5432", "pg2:5432"]`)
+			return Host{}, cmp.Or(urlAsHostsHint(raw), `must have each address in its own quotes, such as ["pg1:5432", "pg2:5432"]`)
 		}
 		if !ok {
-			return Host{}, cmp.Or(urlRule(raw), `must be addresses: "host:port", "[ipv6]:port" or "/directory" of a Unix socket; the default port is 5432`)
+			return Host{}, cmp.Or(urlAsHostsHint(raw), `must be addresses: "host:port", "[ipv6]:port" or "/directory" of a Unix socket; the default port is 5432`)
 		}
 		return Host{Addr: addr, Role: RoleAuto}, ""
 	case map[string]any:

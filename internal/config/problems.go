@@ -27,7 +27,7 @@ type Problem struct {
 	Mistake bool
 
 	path      []string
-	isRemoval removalTest // It is nil unless a removal can cause the problem.
+	isRemoval removalPredicate // It is nil unless a removal can cause the problem.
 }
 
 // Problems is everything wrong with a settings file, in the order of its lines.

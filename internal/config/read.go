@@ -64,7 +64,7 @@ var sections = []string{"fencepost", "shards", "databases", "users", "fleet", "p
 func (r *reader) read() *Config {
 	c := &Config{
 		Path: r.path, Fencepost: Default(),
-		Shards: map[string]*Shard{}, Databases: map[string]*Database{}, Users: map[string]*User{}, Peers: map[int]*Peer{},
+		Shards: map[string]*Shard{}, Databases: map[string]*Database{}, Users: map[string]*User{}, Peers: map[int]*CancelPeer{},
 	}
 	if _, err := toml.Decode(string(r.data), &r.file); err != nil {
 		r.problems = append(r.problems, syntaxProblem(r.data, err))
@@ -72,7 +72,7 @@ func (r *reader) read() *Config {
 	}
 	for _, name := range sortedKeys(r.file) {
 		if !slices.Contains(sections, name) {
-			r.problem(unknownSection(name, r.file[name]), nil, name)
+			r.problem(unknownSectionHint(name, r.file[name]), nil, name)
 		}
 	}
 	if _, ok := r.file["fencepost"]; !ok && len(r.set) > 0 {
@@ -183,12 +183,12 @@ func (r *reader) section(dst any, known []setting, table map[string]any, path ..
 		at := append(slices.Clone(path), key)
 		s, isKnown := settingNamed(key, known)
 		if !isKnown {
-			r.problem(unknownSetting(path[0], key, known), nil, at...)
+			r.problem(unknownSettingHint(path[0], key, known), nil, at...)
 			continue
 		}
-		r.warnOfLiterals(table[key], at)
+		r.warnOfUnexpandedVariables(table[key], at)
 		field := into.Field(s.index)
-		if raw, ok := r.ownValue(table[key], field.Type(), at); ok {
+		if raw, ok := r.resolvePerProcessValue(table[key], field.Type(), at); ok {
 			r.value(field, s, raw, at)
 		}
 	}

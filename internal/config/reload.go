@@ -23,7 +23,7 @@ func Changes(from, to *Config) (applied, needRestart []string) {
 	compareNamed("shards", writtenShards(from), writtenShards(to), shardSettings, note)
 	compareNamed("databases", writtenDatabases(from), writtenDatabases(to), databaseSettings, note)
 	compareNamed("users", from.Users, to.Users, userSettings, note)
-	fleetChanges(from.Fleet, to.Fleet, note)
+	diffFleetSections(from.Fleet, to.Fleet, note)
 	compareNamed("peers", byName(from.Peers), byName(to.Peers), peerSettings, note)
 	slices.Sort(applied)
 	slices.Sort(needRestart)
@@ -41,12 +41,12 @@ func Reloaded(running, loaded *Config) *Config {
 			to.Field(s.index).Set(from.Field(s.index))
 		}
 	}
-	next.Fleet = reloadedFleet(running.Fleet, loaded.Fleet)
+	next.Fleet = fleetAfterReload(running.Fleet, loaded.Fleet)
 	return &next
 }
 
-func byName(peers map[int]*Peer) map[string]*Peer {
-	named := map[string]*Peer{}
+func byName(peers map[int]*CancelPeer) map[string]*CancelPeer {
+	named := map[string]*CancelPeer{}
 	for id, p := range peers {
 		named[strconv.Itoa(id)] = p
 	}

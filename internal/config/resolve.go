@@ -32,7 +32,7 @@ func (c *Config) PoolSettings(db *Database, user string) PoolSettings {
 		Mode:               f.PoolMode,
 		Size:               db.PoolSize.Or(f.DefaultPoolSize),
 		MinSize:            db.MinPoolSize.Or(f.MinPoolSize),
-		MaxDBConnections:   c.Share(db.MaxDBConnections.Or(f.MaxDBConnections)),
+		MaxDBConnections:   c.MemberDBConnectionLimit(db.MaxDBConnections.Or(f.MaxDBConnections)),
 		QueryWaitTimeout:   db.QueryWaitTimeout.Or(f.QueryWaitTimeout),
 		ServerLifetime:     db.ServerLifetime.Or(f.ServerLifetime),
 		Reserve:            db.ReservePoolSize.Or(f.ReservePoolSize),
@@ -163,8 +163,8 @@ func (c *Config) ServerLogin(db *Database, clientUser string) (user string, pass
 	if db.Password.IsSet() {
 		return user, db.Password
 	}
-	if u := c.Users[user]; u != nil && u.forServers().logsIn() {
-		return user, u.forServers()
+	if u := c.Users[user]; u != nil && u.serverLoginSecret().logsIn() {
+		return user, u.serverLoginSecret()
 	}
 	return user, Secret{}
 }
@@ -174,7 +174,7 @@ func (c *Config) ServerLogin(db *Database, clientUser string) (user string, pass
 // on the shard with a user and a plaintext password, else of [users]. With auth_type trust, any or cert and no password to be found it
 // is the same without one, and likewise for a monitor_user that has none: that works if the servers ask for none. Those that admin_users or
 // stats_users name come last: they are the console's, and hardly the server's. It reports false if there is nobody. For a shard with roles,
-// a loaded Config allows that only with like_pgbouncer, and user is then the name to try without a password (poollogins.go).
+// a loaded Config allows that only with like_pgbouncer, and user is then the name to try without a password (monitorusespoollogin.go).
 func (c *Config) MonitorLogin(shard *Shard) (user string, password Secret, dbname string, ok bool) {
 	if kept, isKept := c.keptLogins[shard.Name]; isKept {
 		return kept.user, kept.password, shard.MonitorDBName, true
@@ -185,7 +185,7 @@ func (c *Config) MonitorLogin(shard *Shard) (user string, password Secret, dbnam
 	if user, password, dbname, ok = c.monitorLogin(shard, true); ok {
 		return user, password, dbname, true
 	}
-	user, password = c.poolLogin(shard)
+	user, password = c.poolLoginForMonitors(shard)
 	return user, password, shard.MonitorDBName, password.IsSet()
 }
 
@@ -194,8 +194,8 @@ func (c *Config) monitorLogin(shard *Shard, ofConsole bool) (user string, passwo
 	dbname = shard.MonitorDBName
 	if shard.MonitorUser != "" {
 		password = shard.MonitorPassword
-		if u := c.Users[shard.MonitorUser]; !password.IsSet() && u != nil && u.forServers().Plaintext() {
-			password = u.forServers()
+		if u := c.Users[shard.MonitorUser]; !password.IsSet() && u != nil && u.serverLoginSecret().Plaintext() {
+			password = u.serverLoginSecret()
 		}
 		return shard.MonitorUser, password, dbname, true
 	}
@@ -214,8 +214,8 @@ func (c *Config) monitorLogin(shard *Shard, ofConsole bool) (user string, passwo
 		if ofConsole != (slices.Contains(c.Fencepost.AdminUsers, name) || slices.Contains(c.Fencepost.StatsUsers, name)) {
 			continue
 		}
-		if u := c.Users[name]; u.forServers().Plaintext() {
-			return name, u.forServers(), dbname, true
+		if u := c.Users[name]; u.serverLoginSecret().Plaintext() {
+			return name, u.serverLoginSecret(), dbname, true
 		}
 		first = cmp.Or(first, name)
 	}

@@ -12,7 +12,7 @@ var ConsoleDatabases = []string{"fencepost", "pgbouncer"}
 // validate checks what takes more than one value. It leaves out what depends on a value that is wrong by itself.
 func (r *reader) validate(c *Config) {
 	r.validateProcess(&c.Fencepost)
-	c.balancers = readBalancers(r, c.Fencepost.ProxyProtocolNetworks)
+	c.balancers = parseProxyNetworks(r, c.Fencepost.ProxyProtocolNetworks)
 	r.validateTLS(c)
 	for _, name := range sortedKeys(c.Shards) {
 		r.validateShard(c, c.Shards[name])
@@ -22,7 +22,7 @@ func (r *reader) validate(c *Config) {
 	}
 	if len(c.Databases) == 0 && r.sound("databases") {
 		hasContents := func(*Config) bool { return len(r.file) > 0 } // An editor may be writing an empty file.
-		r.asRemoval(hasContents, func() {
+		r.markProblemsAsRemovals(hasContents, func() {
 			r.strict(`must be set: at least one [databases.NAME], or [databases."*"] for any name`, nil, "databases")
 		})
 	}
@@ -86,7 +86,7 @@ func (r *reader) validateDatabase(c *Config, db *Database) {
 	r.validatePlace(c, db, at)
 	if shard := c.Shards[db.Shard]; db.Target == "" {
 		db.Target = TargetReadWrite
-		if shard != nil && shard.readsOnly() {
+		if shard != nil && shard.hasOnlyReplicas() {
 			db.Target = TargetStandby
 		}
 	}
@@ -151,13 +151,13 @@ func (r *reader) validateUsers(c *Config) {
 		for _, name := range sortedKeys(c.Databases) {
 			if c.Databases[name].User == "" {
 				wasAny := func(running *Config) bool { return running.Fencepost.AuthType == AuthAny }
-				r.asRemoval(wasAny, func() {
+				r.markProblemsAsRemovals(wasAny, func() {
 					r.tolerate(`must be set: with auth_type "any" the client's user name is ignored`, "logins to this database are refused", nil, "databases", name, "user")
 				})
 			}
 		}
 	case len(c.Users) == 0 && !c.looksUp():
-		r.asRemoval(always, func() {
+		r.markProblemsAsRemovals(alwaysRemoval, func() {
 			r.strict(fmt.Sprintf("must be set: with auth_type %q only users who are listed can log in: in [users.NAME] or auth_file", auth), nil, "users")
 		})
 	default:

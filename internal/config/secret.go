@@ -128,7 +128,7 @@ const maxSecretFile = 64 << 10
 const maxListFile = 64 << 20
 
 func (o osSecrets) file(path string) (string, error) {
-	return o.read(path, maxSecretFile, "64 KiB", textfile.UTF8) // it has no lines: a CR in it is part of the secret
+	return o.read(path, maxSecretFile, "64 KiB", textfile.ToUTF8) // it has no lines: a CR in it is part of the secret
 }
 
 func (o osSecrets) text(path string) (string, error) {
@@ -136,7 +136,7 @@ func (o osSecrets) text(path string) (string, error) {
 }
 
 func (o osSecrets) list(path string) ([]string, error) {
-	names, err := textfile.Fetch(o.path(path), func(dir string) (names []byte, err error) {
+	names, err := textfile.ReadOrUseRootCache(o.path(path), func(dir string) (names []byte, err error) {
 		entries, err := os.ReadDir(dir)
 		for _, e := range entries {
 			names = append(names, e.Name()+"/"...)
@@ -154,7 +154,7 @@ func (o osSecrets) path(path string) string {
 }
 
 func (o osSecrets) read(path string, most int64, named string, decode func([]byte) ([]byte, error)) (string, error) {
-	b, err := textfile.Fetch(o.path(path), func(path string) ([]byte, error) {
+	b, err := textfile.ReadOrUseRootCache(o.path(path), func(path string) ([]byte, error) {
 		f, err := os.Open(path)
 		if err != nil {
 			return nil, err

@@ -19,7 +19,7 @@ func (c *Config) Set(key, text string) (*Config, error) {
 		return nil, &Problems{Path: c.Path, List: []Problem{newProblem(rule, nil, []string{"fencepost", key})}}
 	}
 	if i < 0 {
-		return refuse(unknownSetting("fencepost", key, fencepostSettings))
+		return refuse(unknownSettingHint("fencepost", key, fencepostSettings))
 	}
 	if !fencepostSettings[i].reloadable {
 		return refuse("a change needs a restart")
@@ -38,7 +38,7 @@ func (c *Config) Set(key, text string) (*Config, error) {
 	if half := c.Half[0]; half != "" && partner(half) == key {
 		set[half] = c.Half[1]
 	}
-	next, err := c.successor(origin{set, c.origin.made}.parse(c.Path, []byte(c.source.Reveal()), osSecrets{dir: filepath.Dir(c.Path)}))
+	next, err := c.reconcileReloaded(origin{set, c.origin.made}.parse(c.Path, []byte(c.source.Reveal()), osSecrets{dir: filepath.Dir(c.Path)}))
 	if all, ok := errors.AsType[*Problems](err); ok {
 		ofPair := len(all.List) == 1 && slices.Contains([]string{"fencepost." + key, "fencepost." + partner(key)}, all.List[0].Key)
 		if ofPair && partner(key) != key && c.Half[0] != partner(key) && stamp(text) != "" {
@@ -59,7 +59,7 @@ func (c *Config) Set(key, text string) (*Config, error) {
 func asWritten(of reflect.Type, text string) any {
 	switch of {
 	case reflect.TypeFor[bool]():
-		if b, ok := truth(text); ok {
+		if b, ok := parseBoolWord(text); ok {
 			return b
 		}
 	case reflect.TypeFor[int]():

@@ -71,7 +71,7 @@ func (r *reader) validateMonitors(c *Config) {
 	const login = "for the monitors to log in with, as no user has a plaintext password"
 	for _, name := range sortedKeys(c.Shards) {
 		s := c.Shards[name]
-		if _, _, _, ok := c.monitorLogin(s, false); ok || !s.HasRoles() || !r.sound("shards", name, "hosts") ||
+		if _, _, _, ok := c.monitorLogin(s, false); ok || !s.IsMonitored() || !r.sound("shards", name, "hosts") ||
 			!r.sound("shards", name, "monitor_user") {
 			continue
 		}
@@ -86,10 +86,10 @@ func (r *reader) validateMonitors(c *Config) {
 		case hasConsoleUser:
 			r.warn(fmt.Sprintf("should %sfor the monitors: they log in to the servers as %q, a user of the console (admin_users, stats_users)", rule, user), nil, at...)
 		case hasLogin:
-		case c.usesPoolLogins(s) && r.has("shards", name):
+		case c.monitorsMayUsePoolLogins(s) && r.has("shards", name):
 			r.warn(lacksMonitorLoginRule, nil, at...)
 		default:
-			r.asRemoval(always, func() {
+			r.markProblemsAsRemovals(alwaysRemoval, func() {
 				r.problem("must "+rule+login+`; or list one host alone, with the role "any"`, nil, at...)
 			})
 		}
@@ -100,7 +100,7 @@ func (r *reader) validateMonitors(c *Config) {
 // no effect, and somebody who wrote it relies on it.
 func (r *reader) validateAsking(c *Config, db *Database, at func(string) []string) {
 	shard := c.Shards[db.Shard]
-	if shard == nil || len(shard.Hosts) == 0 || shard.HasRoles() {
+	if shard == nil || len(shard.Hosts) == 0 || shard.IsMonitored() {
 		return
 	}
 	const why = `: the host of its shard has the role "any", so its role is not checked`

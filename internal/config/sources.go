@@ -263,7 +263,7 @@ func (s *Shard) listsHosts() bool {
 }
 
 func (r sourceReader) check(c *Config, s *Shard, at []string) {
-	if len(s.Sources) > 0 && !s.HasRoles() {
+	if len(s.Sources) > 0 && !s.IsMonitored() {
 		r.problem(`must not be set: the shard's hosts have the role "any", so it has no election`, nil, at...)
 	}
 	for _, source := range s.Sources {

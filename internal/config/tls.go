@@ -51,7 +51,7 @@ func (c *Config) HostTLS(shard *Shard) map[tlsconf.Host]tlsconf.Settings {
 
 // PeerTLS is what the settings say about TLS for cancels to a peer. The servers' mode is not inherited: their authority, a cloud's for
 // one, rarely signs the certificates of poolers.
-func (c *Config) PeerTLS(p *Peer) tlsconf.Settings {
+func (c *Config) PeerTLS(p *CancelPeer) tlsconf.Settings {
 	return OwnTLS{Mode: cmp.Or(p.TLSMode, SSLMode(tlsconf.Prefer)), CAFile: p.TLSCAFile, CRLFile: p.TLSCRLFile}.over(c.ServerTLS(&Shard{}))
 }
 
@@ -130,7 +130,7 @@ func (r *reader) validateTLS(c *Config) {
 func (r *reader) tryHosts(c *Config, shard *Shard) {
 	for _, h := range shard.Hosts {
 		s, k := h.TLS.over(c.ServerTLS(shard)), tlsconf.Keeper{Make: tlsconf.Settings.ForServers}
-		if network, _ := h.Endpoint(); s.Binding == tlsconf.Require && (s.Mode == tlsconf.Disable || network == "unix") {
+		if network, _ := h.DialAddress(); s.Binding == tlsconf.Require && (s.Mode == tlsconf.Disable || network == "unix") {
 			r.problem(h.Addr+` is reached without TLS, which server_channel_binding "require" needs`, nil, "shards", shard.Name, "hosts")
 		}
 		if !h.hasTLS() {
@@ -174,9 +174,9 @@ func (r *reader) validateCertificates(c *Config) {
 // warnOfClientCAs names the CAs whose certificates are refused. A file may serve other purposes too, so a single CA without its issuer
 // matters only if clients need certificates.
 func (r *reader) warnOfClientCAs(c *Config, files tlsconf.Files) {
-	text := tlsconf.CAWarning(files)
+	text := tlsconf.MissingRootCAWarning(files)
 	if c.RequiresClientCertificates() {
-		text = cmp.Or(text, tlsconf.IssuerWarning(files))
+		text = cmp.Or(text, tlsconf.CAWithoutIssuerWarning(files))
 	}
 	if text != "" {
 		r.warn(text, c.Fencepost.ClientTLSCAFile, "fencepost", "client_tls_ca_file")
@@ -207,7 +207,7 @@ func (r *reader) tryTLS(s tlsconf.Settings, build func(tlsconf.Settings, tlsconf
 	if text := tlsconf.MoreExpiry(files, time.Now()); text != "" {
 		r.warn(text, nil, at("more_certs")...)
 	}
-	if text := tlsconf.ListWarning(files, time.Now()); text != "" && r.has(at("crl_file")...) {
+	if text := tlsconf.CRLWarning(files, time.Now()); text != "" && r.has(at("crl_file")...) {
 		r.warn(text, s.CRLFile, at("crl_file")...)
 	}
 	if section[0] == "fencepost" && prefix == "server_tls_" && s.CAFile != "" && !s.Mode.Verifies() {

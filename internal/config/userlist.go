@@ -10,16 +10,16 @@ import (
 
 const noSuchFile = "there is no such file"
 
-// keepUsers refuses settings that are to follow c if their auth_file has vanished or is cut off. A file that is being replaced must not
-// lock users out.
-func (c *Config) keepUsers(next *Config) (*Config, error) {
+// rejectIncompleteAuthFile returns next, the settings that are to replace c. It returns an error instead if c has a complete auth_file, and
+// that of next is missing or truncated. A file that is just being replaced must not lock users out.
+func (c *Config) rejectIncompleteAuthFile(next *Config) (*Config, error) {
 	if next.awaited != "" && c.Fencepost.AuthFile != "" && c.awaited == "" {
 		return nil, &Problems{Path: c.Path, mayStart: true, List: []Problem{newProblem(next.awaited, next.Fencepost.AuthFile, []string{"fencepost", "auth_file"})}}
 	}
 	return next, nil
 }
 
-// readUserlist adds the users of auth_file. What a section [users.NAME] says of one comes first.
+// readUserlist adds the users of auth_file to c. A password in a section [users.NAME] takes precedence over the one in the file.
 func (r *reader) readUserlist(c *Config) {
 	path := c.Fencepost.AuthFile
 	text, err := accessFiles{r, "auth_file"}.Read(path)
@@ -33,18 +33,18 @@ func (r *reader) readUserlist(c *Config) {
 		return
 	}
 	hasNoOtherUsers := len(c.Users) == 0 && !c.looksUp()
-	if len(text) == 0 && (c.Fencepost.LikePgBouncer || hasNoOtherUsers) { // PgBouncer does not notice it without a reload either.
+	if len(text) == 0 && (c.Fencepost.LikePgBouncer || hasNoOtherUsers) { // PgBouncer also ignores an emptied file until a reload.
 		const rule = "the file has become empty; to remove all its users, run RELOAD"
 		r.emptyFiles = append(r.emptyFiles, newProblem(rule, path, []string{"fencepost", "auth_file"}))
 	}
 	n := 0
-	var remarks []string // the places of third fields that are ignored
+	var remarks []string // the positions (file:line) of the lines whose third field, the old secret, is ignored
 	for line := range strings.Lines(string(text)) {
 		n++
 		at := fmt.Sprintf("%s:%d: ", path, n)
-		name, written, rule := userlistLine(strings.TrimRight(line, "\r\n"))
+		name, written, rule := parseUserlistLine(strings.TrimRight(line, "\r\n"))
 		switch {
-		case rule != "" && !strings.Contains(line, `"`): // It was not meant as a user: psql's "(1 row)", for example.
+		case rule != "" && !strings.Contains(line, `"`): // The line was not meant as a user, like psql's "(1 row)".
 			r.warn(at+rule+"; "+lineSkipped, nil, "fencepost", "auth_file")
 		case rule != "":
 			r.tolerate(at+rule, lineSkipped, nil, "fencepost", "auth_file")
@@ -57,7 +57,7 @@ func (r *reader) readUserlist(c *Config) {
 				remarks = append(remarks, at)
 				written[1] = ""
 			}
-			r.listUser(c, at, name, written)
+			r.addAuthFileUser(c, at, name, written)
 		}
 	}
 	if len(remarks) > 0 {
@@ -68,8 +68,9 @@ func (r *reader) readUserlist(c *Config) {
 
 const lineSkipped = "the line is skipped"
 
-// listUser adds the user of one line, with its secret and its old secret. at is the place of the line, as a message begins with it.
-func (r *reader) listUser(c *Config, at, name string, written [2]string) {
+// addAuthFileUser adds the user from one line of auth_file. written holds the user's secret and old secret. at is the prefix for messages,
+// "file:line: ".
+func (r *reader) addAuthFileUser(c *Config, at, name string, written [2]string) {
 	rule := nameRule(name)
 	if rule == "" && written[0] != "" {
 		rule = secretRule(written[0])
@@ -80,12 +81,13 @@ func (r *reader) listUser(c *Config, at, name string, written [2]string) {
 	}
 	for _, password := range written {
 		if looksLikeReference(password) {
-			r.warnOfPassword(password, at+literalSecretRule, "fencepost", "auth_file")
+			r.warnOfReferenceLikePassword(password, at+literalSecretRule, "fencepost", "auth_file")
 		}
 	}
 	secret := NewSecret(written[0])
 	if secret.IsSet() && written[1] != "" {
-		if rule = secretRule(written[1]); rule == "" {
+		rule = secretRule(written[1])
+		if rule == "" {
 			secret, rule = secret.changing(NewSecret(written[1]))
 		}
 		if rule != "" {
@@ -98,35 +100,37 @@ func (r *reader) listUser(c *Config, at, name string, written [2]string) {
 		c.Users[name] = u
 	}
 	if !r.has("users", name, "password") {
-		u.Password, u.listed = secret, true // the last line counts, as in PgBouncer
+		u.Password, u.isFromAuthFile = secret, true // The last line wins, as in PgBouncer.
 	}
 }
 
-// userlistLine reads a line "name" "secret" of a userlist.txt, or "name" "secret" "old secret", and ignores the rest of it. The name is ""
-// for an empty line or a comment. rule says what is wrong, without the secrets.
-func userlistLine(line string) (name string, secrets [2]string, rule string) {
+// parseUserlistLine parses a line of a userlist.txt, which is "name" "secret" or "name" "secret" "old secret". It ignores the rest of the
+// line. name is "" for an empty line or a comment. If the line is malformed, rule describes the mistake without quoting the secrets.
+func parseUserlistLine(line string) (name string, secrets [2]string, rule string) {
 	line = strings.TrimSpace(line)
 	if line == "" || line[0] == ';' || line[0] == '#' {
 		return "", secrets, ""
 	}
-	name, line, ok := quotedWord(line)
+	name, line, ok := cutQuotedWord(line)
 	if !ok {
 		return "", secrets, `a line must begin with a name in double quotes`
 	}
-	// PgBouncer skips any text before the secret. A word is not skipped here: it may be a secret without quotes, followed by a remark.
+	// PgBouncer skips any text before the secret. Fencepost does not skip a word, which may be an unquoted secret that is followed by a
+	// remark.
 	separates := func(r rune) bool { return r != '"' && !unicode.IsLetter(r) && !unicode.IsDigit(r) }
-	if secrets[0], line, ok = quotedWord(strings.TrimLeftFunc(line, separates)); !ok {
+	secrets[0], line, ok = cutQuotedWord(strings.TrimLeftFunc(line, separates))
+	if !ok {
 		return "", secrets, "the name must be followed by a secret in double quotes"
 	}
 	if name == "" {
 		return "", secrets, "the name is empty"
 	}
-	secrets[1], _, _ = quotedWord(strings.TrimLeft(line, " \t"))
+	secrets[1], _, _ = cutQuotedWord(strings.TrimLeft(line, " \t"))
 	return name, secrets, ""
 }
 
-// quotedWord reads "…", in which "" stands for one quote.
-func quotedWord(s string) (word, rest string, ok bool) {
+// cutQuotedWord cuts a word in double quotes off the front of s. Inside the word, "" stands for one quote.
+func cutQuotedWord(s string) (word, rest string, ok bool) {
 	if !strings.HasPrefix(s, `"`) {
 		return "", s, false
 	}
@@ -137,7 +141,8 @@ func quotedWord(s string) (word, rest string, ok bool) {
 		if !closed {
 			return "", "", false
 		}
-		if s = after; !strings.HasPrefix(s, `"`) {
+		s = after
+		if !strings.HasPrefix(s, `"`) {
 			return b.String(), s, true
 		}
 		b.WriteByte('"')

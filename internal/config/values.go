@@ -20,7 +20,7 @@ func setValue(field reflect.Value, s setting, raw any) (rule string) {
 	case *bool:
 		v, ok := raw.(bool)
 		if !ok {
-			return boolRule(raw)
+			return boolHint(raw)
 		}
 		*p = v
 	case *int:
@@ -140,11 +140,11 @@ func setIdentifier(p *uint64, raw any) string {
 func setDuration(p *time.Duration, s setting, raw any) string {
 	text, ok := raw.(string)
 	if !ok {
-		return cmp.Or(unitRule(s.key, raw), `must be a string with a unit, such as "5s"`)
+		return cmp.Or(missingUnitHint(s.key, raw), `must be a string with a unit, such as "5s"`)
 	}
 	d, err := time.ParseDuration(text)
 	if err != nil {
-		return cmp.Or(unitRule(s.key, raw), `must be a duration such as "500ms", "5s", "10m" or "1h30m"`)
+		return cmp.Or(missingUnitHint(s.key, raw), `must be a duration such as "500ms", "5s", "10m" or "1h30m"`)
 	}
 	if d < tagDuration(s.min) || d > tagDuration(s.max) {
 		return fmt.Sprintf("must be a duration from %s to %s", s.min, s.max)

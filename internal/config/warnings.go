@@ -44,7 +44,7 @@ func (r *reader) warnOfLogins(c *Config) {
 	auth := c.Fencepost.AuthType
 	for _, name := range sortedKeys(c.Users) {
 		switch {
-		case c.Users[name].listed || c.looksUp(): // too many to name; or found elsewhere
+		case c.Users[name].isFromAuthFile || c.looksUp(): // too many to name; or found elsewhere
 		case !r.has("users", name, "password") && len(c.Users[name].PasswordCommand) > 0: // it is there for servers
 		case auth == AuthCert:
 		case !r.has("users", name, "password"):
@@ -72,7 +72,7 @@ func (r *reader) warnOfLogins(c *Config) {
 func (r *reader) warnOfVerifiers(c *Config) {
 	verifier := func(name string) bool {
 		u := c.Users[name]
-		return u != nil && u.forServers().IsSet() && !u.forServers().logsIn()
+		return u != nil && u.serverLoginSecret().IsSet() && !u.serverLoginSecret().logsIn()
 	}
 	for _, name := range sortedKeys(c.Databases) {
 		if db := c.Databases[name]; db.User != "" && !db.Password.IsSet() && verifier(db.User) {

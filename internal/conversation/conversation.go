@@ -1,8 +1,9 @@
-// Package conversation follows what is said on one server connection. It is the only place that cuts a server's bytes into messages
-// (cut.go), and it knows which messages are unanswered and who gets each answer (owners.go). From that it can tell whether the
+// Package conversation tracks the protocol state of one server connection. It is the only place that splits a server's bytes into messages
+// (splitstream.go). It knows which messages are unanswered, and who gets each answer (answerowners.go). From this it can tell whether the
 // transaction is over, so that the connection may go to another client.
 //
-// It is pure. Its user tells it of every message that is sent, and of every answer that has passed.
+// The package is pure. The caller reports every message that it sends, and every answer that it consumes. An unanswered message is called
+// pending. These answers complete a message:
 //
 //	Parse    -> ParseComplete                         Query        -> ReadyForQuery
 //	Bind     -> BindComplete                          Sync         -> ReadyForQuery
@@ -10,16 +11,16 @@
 //	Describe -> RowDescription | NoData
 //	Execute  -> CommandComplete | EmptyQueryResponse | PortalSuspended
 //
-// An ErrorResponse to a message of the extended protocol strikes out everything up to the next Sync, also a Query, because the server
+// An ErrorResponse to a message of the extended protocol removes all pending messages up to the next Sync, even a Query, because the server
 // skips them (PostgreSQL manual, "Extended Query"). During COPY FROM STDIN the server ignores Sync and Flush (CopyGetData in
-// copyfromparse.c), so these are struck out too. An answer that does not fit the oldest open message ends the connection.
+// copyfromparse.c), so these are removed too. An answer that does not match the oldest pending message ends the connection.
 //
 // The states of a conversation, from the weakest to the strongest:
 //
-//	!Running()  no unanswered message runs a statement; a mere Parse or Bind may be unanswered
-//	Answered()  every message has its answer, but a batch may lack its Sync
-//	AtRest()    no Sync is missing either, and no COPY runs; a transaction may be open
-//	Idle()      no transaction is open either
+//	!IsRunningStatement()  no unanswered message runs a statement; a mere Parse or Bind may be unanswered
+//	AllAnswered()          every message has its answer, but a batch may lack its Sync
+//	IsBetweenRequests()    no Sync is missing either, and no COPY runs; a transaction may be open
+//	Idle()                 no transaction is open either
 package conversation
 
 import (
@@ -30,37 +31,39 @@ import (
 
 // Conversation is the state of one server connection. Reset must be called before its first use.
 type Conversation struct {
-	open   queue
-	stream stream
-	course
+	pending pendingQueue
+	stream  streamProgress
+	protocolState
 }
 
-// course is what begins anew with each holder.
-type course struct {
-	// status is that of the last ReadyForQuery.
-	status  byte
-	copying copyState
+// protocolState is the part of a Conversation that Reset clears for each new holder of the connection.
+type protocolState struct {
+	// txStatus is explained at TxStatus.
+	txStatus byte
+	copying  copyState
 	// unsynced is set if messages of the extended protocol were sent after the last Sync, Query or FunctionCall.
 	unsynced bool
 	// skipping is set while the server skips everything until a Sync that has not been sent yet.
 	skipping bool
-	// hasLostTrack is set for good once answers can no longer be matched with messages.
+	// hasLostTrack is set permanently once answers can no longer be matched with messages.
 	hasLostTrack bool
-	// onlyStreams is explained at OnlyStreams.
-	onlyStreams bool
-	// hasEarlyCopy is set once earlyCopyData or earlyCopyEnd has been among the open messages.
+	// onlyReplicates is explained at OnlyStreamsReplication.
+	onlyReplicates bool
+	// hasEarlyCopy is set once earlyCopyData or earlyCopyEnd has been among the pending messages.
 	hasEarlyCopy bool
-	// syncsInCopy counts the Syncs that were sent into the present COPY. surplusReadies is the same after that COPY has failed: see MayOweReady.
-	syncsInCopy, surplusReadies int32
-	// syncsBeforeInput counts those of syncsInCopy that went before the COPY's data, as libpq's does. hasCopyInput is set from that data on.
+	// syncsInCopy counts the Syncs that were sent during the current COPY FROM STDIN. If that COPY fails, the count moves to
+	// possibleExtraReadies: see MaySendExtraReadyForQuery.
+	syncsInCopy, possibleExtraReadies int32
+	// syncsBeforeInput counts the Syncs in syncsInCopy that were sent before the COPY's first CopyData, as libpq's Sync is. hasCopyInput is
+	// set from that CopyData on.
 	syncsBeforeInput int32
 	hasCopyInput     bool
-	// batch counts the Syncs that the server answers.
-	batch uint32
-	// lastFailure is explained at LastFailure.
-	lastFailure uint32
-	// aboutStatements counts the open messages whose owner IsAboutStatements.
-	aboutStatements int32
+	// syncCount is explained at BatchNumber.
+	syncCount uint32
+	// lastErrorPosition is explained at LastErrorPosition.
+	lastErrorPosition uint32
+	// pendingStatementMessages counts the unanswered messages that the statement cache tracks.
+	pendingStatementMessages int32
 }
 
 type copyState uint8
@@ -72,46 +75,49 @@ const (
 	copyOut
 )
 
-// These stand in the queue for messages that were sent before the server has said whether a COPY begins. Nothing answers them.
+// These placeholders in the pending queue stand for CopyData, and for CopyDone or CopyFail, that were sent before the server said whether a
+// COPY begins. The server does not answer these messages.
 var (
-	earlyCopyData = Message{Type: wire.MsgCopyData}
-	earlyCopyEnd  = Message{Type: wire.MsgCopyDone}
+	earlyCopyData = PendingMessage{Type: wire.MsgCopyData}
+	earlyCopyEnd  = PendingMessage{Type: wire.MsgCopyDone}
 )
 
-// Reset begins anew on a connection that is idle.
+// Reset clears the protocol state and the pending messages. The connection must be idle.
 func (c *Conversation) Reset() {
-	c.open.reset()
-	c.course = course{}
-	c.status = wire.TxIdle
+	c.pending.reset()
+	c.protocolState = protocolState{}
+	c.txStatus = wire.TxIdle
 }
 
-// kind tells the messages apart that always get an answer of their own.
-type kind uint8
+// messageKind classifies the client messages that get an answer of their own, unless the server skips them after an error.
+// Sync, Flush and the COPY messages are kindOther.
+type messageKind uint8
 
 const (
-	other kind = iota
-	// inBatch is a message of the extended protocol, and alone one that needs no Sync.
-	inBatch
-	alone
+	kindOther messageKind = iota
+	// kindExtended is a message of the extended protocol, which needs a later Sync. kindStandalone is a message that needs no Sync.
+	kindExtended
+	kindStandalone
 )
 
-var kinds = [256]kind{
-	wire.MsgQuery: alone, wire.MsgFunctionCall: alone,
-	wire.MsgParse: inBatch, wire.MsgBind: inBatch, wire.MsgDescribe: inBatch, wire.MsgClose: inBatch, wire.MsgExecute: inBatch,
+var messageKinds = [256]messageKind{
+	wire.MsgQuery: kindStandalone, wire.MsgFunctionCall: kindStandalone,
+	wire.MsgParse: kindExtended, wire.MsgBind: kindExtended, wire.MsgDescribe: kindExtended, wire.MsgClose: kindExtended, wire.MsgExecute: kindExtended,
 }
 
-// Sent notes a message of the connection's holder. It reports false if no client may send one of this type here.
-func (c *Conversation) Sent(messageType byte) bool {
+// NoteSent records a message that the connection's holder sends to the server. It returns false if a client may not send a message of this
+// type at this point.
+func (c *Conversation) NoteSent(messageType byte) bool {
 	if c.hasLostTrack {
-		c.onlyStreams = c.onlyStreams && (messageType == wire.MsgCopyData || messageType == wire.MsgCopyDone)
+		c.onlyReplicates = c.onlyReplicates && (messageType == wire.MsgCopyData || messageType == wire.MsgCopyDone)
 		return messageType != wire.MsgTerminate && messageType != wire.MsgPasswordResponse && wire.ClientMessageLimit(messageType) > 0
 	}
-	if kind := kinds[messageType]; kind != other {
-		c.unsynced = kind == inBatch
+	if kind := messageKinds[messageType]; kind != kindOther {
+		c.unsynced = kind == kindExtended
 		if c.skipping {
-			c.await(messageType)
+			c.enqueueUnlessSkipping(messageType)
 		} else {
-			c.open.push(Message{Type: messageType})
+			c.pending.push(PendingMessage{Type: messageType})
 		}
 		return true
 	}
@@ -120,16 +126,16 @@ func (c *Conversation) Sent(messageType byte) bool {
 		c.sentSync()
 	case wire.MsgCopyData:
 		c.hasCopyInput = true
-		if c.copying != copyIn && !c.open.isEmpty() && c.open.last() != earlyCopyData {
+		if c.copying != copyIn && !c.pending.isEmpty() && c.pending.last() != earlyCopyData {
 			c.hasEarlyCopy = true
-			c.await(earlyCopyData.Type)
+			c.enqueueUnlessSkipping(earlyCopyData.Type)
 		}
 	case wire.MsgCopyDone, wire.MsgCopyFail:
 		if c.copying == copyIn {
 			c.copying = copyInEnded
-		} else if !c.open.isEmpty() {
+		} else if !c.pending.isEmpty() {
 			c.hasEarlyCopy = true
-			c.await(earlyCopyEnd.Type)
+			c.enqueueUnlessSkipping(earlyCopyEnd.Type)
 		}
 	case wire.MsgFlush:
 	default:
@@ -138,11 +144,11 @@ func (c *Conversation) Sent(messageType byte) bool {
 	return true
 }
 
-func (c *Conversation) await(messageType byte) {
+func (c *Conversation) enqueueUnlessSkipping(messageType byte) {
 	switch {
 	case !c.skipping:
-		c.open.push(Message{Type: messageType})
-	case c.MayOweReady() && messageType != earlyCopyData.Type && messageType != earlyCopyEnd.Type:
+		c.pending.push(PendingMessage{Type: messageType})
+	case c.MaySendExtraReadyForQuery() && messageType != earlyCopyData.Type && messageType != earlyCopyEnd.Type:
 		c.hasLostTrack = true // The server may have stopped skipping already.
 	}
 }
@@ -154,8 +160,8 @@ func (c *Conversation) sentSync() {
 	}
 	c.unsynced = false
 	c.skipping = false
-	c.batch++
-	c.open.push(Message{Type: wire.MsgSync})
+	c.syncCount++
+	c.pending.push(PendingMessage{Type: wire.MsgSync})
 }
 
 func (c *Conversation) sentSyncInCopy() {
@@ -165,116 +171,133 @@ func (c *Conversation) sentSyncInCopy() {
 	}
 }
 
-// AssumeTransaction is for a BEGIN that travels in a prelude. What is sent next is either skipped or runs inside that transaction.
-func (c *Conversation) AssumeTransaction() { c.status = wire.TxOpen }
+// AssumeInTransaction sets the transaction status to open before the server has reported it. Call it for a BEGIN that is sent in a prelude.
+// The server either skips the messages after that BEGIN or runs them inside its transaction.
+func (c *Conversation) AssumeInTransaction() { c.txStatus = wire.TxOpen }
 
-// Status is the transaction status that the server has reported last: wire.TxIdle and so on.
-func (c *Conversation) Status() byte { return c.status }
+// TxStatus returns the transaction status of the last ReadyForQuery, such as wire.TxIdle, unless Reset or AssumeInTransaction has set the
+// status since.
+func (c *Conversation) TxStatus() byte { return c.txStatus }
 
-// Idle reports whether the server is AtRest, has no transaction, and will say nothing more.
-func (c *Conversation) Idle() bool { return c.status == wire.TxIdle && c.AtRest() && !c.MayOweReady() }
-
-// MayOweReady reports whether a ReadyForQuery may come that no open message accounts for. A server ignores the Syncs that it reads during
-// a COPY. If the COPY fails it answers those that it has not read yet, and nothing tells how many that is. The doubt ends with the first
-// answer to a later message other than a Sync.
-func (c *Conversation) MayOweReady() bool { return c.surplusReadies > 0 }
-
-// AtRest reports whether nothing is on its way in either direction.
-func (c *Conversation) AtRest() bool {
-	return c.open.isEmpty() && !c.unsynced && !c.skipping && c.copying == noCopy && !c.hasLostTrack
+// Idle reports whether the connection is between requests, no transaction is open, and no extra ReadyForQuery may still arrive.
+func (c *Conversation) Idle() bool {
+	return c.txStatus == wire.TxIdle && c.IsBetweenRequests() && !c.MaySendExtraReadyForQuery()
 }
 
-// Answered reports whether every message has its answer. A batch may still lack its Sync, as after a suspended portal.
-func (c *Conversation) Answered() bool { return !c.hasLostTrack && c.Next().Type == 0 }
+// MaySendExtraReadyForQuery reports whether the server may send a ReadyForQuery that no pending message accounts for. A server ignores the
+// Syncs that it reads during a COPY. If the COPY fails, the server answers the Syncs that it has not read yet, and their number is unknown.
+// The uncertainty ends with the first answer to a later message other than a Sync.
+func (c *Conversation) MaySendExtraReadyForQuery() bool { return c.possibleExtraReadies > 0 }
 
-// Running reports whether something is unanswered that runs a statement or ends a transaction. A server keeps the answer to a mere
-// Parse or Bind until more comes.
-func (c *Conversation) Running() bool {
-	if c.open.isEmpty() {
+// IsBetweenRequests reports whether every message is answered, no Sync is missing and no COPY is running. A transaction may be open.
+func (c *Conversation) IsBetweenRequests() bool {
+	return c.pending.isEmpty() && !c.unsynced && !c.skipping && c.copying == noCopy && !c.hasLostTrack
+}
+
+// AllAnswered reports whether every message has its answer. A batch may still lack its Sync, as after a suspended portal.
+func (c *Conversation) AllAnswered() bool { return !c.hasLostTrack && c.OldestPending().Type == 0 }
+
+// IsRunningStatement reports whether an unanswered message runs a statement or ends a transaction. A mere Parse or Bind does not count,
+// because the server buffers its answer until more messages arrive. The statements of a prelude do not count either. The result is always
+// true while CannotMatchAnswers is.
+func (c *Conversation) IsRunningStatement() bool {
+	if c.pending.isEmpty() {
 		return c.hasLostTrack
 	}
-	return c.hasLostTrack || c.IsOpen(wire.MsgExecute) || c.OwesReady()
+	return c.hasLostTrack || c.HasPending(wire.MsgExecute) || c.OwesReadyForQuery()
 }
 
-// Outstanding is the number of unanswered messages. It is at least 1 if that number is not known.
-func (c *Conversation) Outstanding() int {
+// PendingCount returns the number of unanswered messages. If CannotMatchAnswers is true, the real number is unknown and the result is at
+// least 1.
+func (c *Conversation) PendingCount() int {
 	if c.hasLostTrack {
-		return max(1, c.open.len())
+		return max(1, c.pending.len())
 	}
-	return c.open.len()
+	return c.pending.len()
 }
 
-// IsOpen reports whether one of the holder's messages of this type is unanswered.
-func (c *Conversation) IsOpen(messageType byte) bool {
-	return slices.Contains(c.open.all(), Message{Type: messageType})
+// HasPending reports whether a message of this type with the owner OwnerHolder is unanswered. A client's message that the statement cache
+// tracks has another owner, and does not count.
+func (c *Conversation) HasPending(messageType byte) bool {
+	return slices.Contains(c.pending.all(), PendingMessage{Type: messageType})
 }
 
-// OwesReady reports whether a message is unanswered that the server answers with ReadyForQuery.
-func (c *Conversation) OwesReady() bool {
-	return c.IsOpen(wire.MsgSync) || c.IsOpen(wire.MsgQuery) || c.IsOpen(wire.MsgFunctionCall)
+// OwesReadyForQuery reports whether a Sync, Query or FunctionCall is unanswered. The server answers each of these with ReadyForQuery.
+func (c *Conversation) OwesReadyForQuery() bool {
+	return c.HasPending(wire.MsgSync) || c.HasPending(wire.MsgQuery) || c.HasPending(wire.MsgFunctionCall)
 }
 
-// ReadyMayFollow reports whether the next CommandComplete may be the last one before a ReadyForQuery that the server already owes.
+// NextCompletionMayEndRequest reports whether the next CommandComplete may be the last one before a ReadyForQuery that the server already owes.
 // Nothing obliges the server to send such a CommandComplete any earlier than that ReadyForQuery.
-func (c *Conversation) ReadyMayFollow() bool {
-	switch c.Next().Type {
+func (c *Conversation) NextCompletionMayEndRequest() bool {
+	switch c.OldestPending().Type {
 	case wire.MsgQuery:
 		return true
 	case wire.MsgExecute:
-		return c.open.len() > 1 && c.open.at(1).Type == wire.MsgSync
+		return c.pending.len() > 1 && c.pending.at(1).Type == wire.MsgSync
 	}
 	return false
 }
 
-// InBlock reports whether a message that is sent now is either skipped, or finds the transaction that the server has reported last.
-func (c *Conversation) InBlock() bool { return c.status == wire.TxOpen && !c.OwesReady() }
+// StaysInTransactionBlock reports whether a transaction block is open and has not failed, and the server owes no ReadyForQuery that could
+// report its end. At the start of a batch, the next message is then either skipped or runs in the transaction that the server last
+// reported.
+func (c *Conversation) StaysInTransactionBlock() bool {
+	return c.txStatus == wire.TxOpen && !c.OwesReadyForQuery()
+}
 
 // CopyingIn reports whether the server waits for CopyData from the client.
 func (c *Conversation) CopyingIn() bool { return c.copying == copyIn }
 
-// NeedsSync reports whether the server will not come to rest without a Sync.
+// NeedsSync reports whether the server needs a Sync to finish the current batch of extended-protocol messages.
 func (c *Conversation) NeedsSync() bool { return c.unsynced || c.skipping }
 
-// Skipping reports whether the server skips everything up to a Sync that has not been sent yet.
-func (c *Conversation) Skipping() bool { return c.skipping }
+// SkipsUntilSync reports whether the server skips everything up to a Sync that has not been sent yet.
+func (c *Conversation) SkipsUntilSync() bool { return c.skipping }
 
-// HasLostTrack reports whether answers can no longer be matched with messages, as after a Query in the middle of a COPY, or on a
-// replication stream. The server goes on serving its client, but the connection is never idle again.
-func (c *Conversation) HasLostTrack() bool { return c.hasLostTrack }
+// CannotMatchAnswers reports whether answers can no longer be matched with messages, as after a Query in the middle of a COPY, or on a
+// replication stream. The server keeps serving its client, but Idle never becomes true again.
+func (c *Conversation) CannotMatchAnswers() bool { return c.hasLostTrack }
 
-// OnlyStreams reports whether a replication stream has begun outside a transaction, and no request has been sent since. So no SQL runs.
-func (c *Conversation) OnlyStreams() bool { return c.onlyStreams }
+// OnlyStreamsReplication reports whether a replication stream has begun outside a transaction, and no request has been sent since. In that
+// state the server runs no SQL.
+func (c *Conversation) OnlyStreamsReplication() bool { return c.onlyReplicates }
 
-// Batch is the number of Syncs so far that the server answers.
-func (c *Conversation) Batch() uint32 { return c.batch }
+// BatchNumber returns the number of Syncs sent since Reset, except those sent after a COPY FROM STDIN was known to run. Callers use it to
+// identify the current batch.
+func (c *Conversation) BatchNumber() uint32 { return c.syncCount }
 
-// Positions are those of the oldest open message and of the next one to be sent, among all since Reset. They wrap around.
-func (c *Conversation) Positions() (head, next uint32) {
-	return c.open.origin + uint32(c.open.head), c.open.origin + uint32(len(c.open.messages))
+// PendingPositions returns the position of the oldest pending message, and the position that the next message sent will get. Positions
+// number the messages since Reset, and wrap around.
+func (c *Conversation) PendingPositions() (head, next uint32) {
+	return c.pending.basePosition + uint32(c.pending.head), c.pending.basePosition + uint32(len(c.pending.messages))
 }
 
-// LastFailure is the position of the message that the latest ErrorResponse has answered.
-func (c *Conversation) LastFailure() uint32 { return c.lastFailure }
+// LastErrorPosition returns the position (see PendingPositions) of the message that the latest ErrorResponse answered.
+func (c *Conversation) LastErrorPosition() uint32 { return c.lastErrorPosition }
 
-// HasLaterRequest reports whether the server would go on with other messages if the oldest open one failed.
-func (c *Conversation) HasLaterRequest() bool {
-	earlier := c.open.all()[:max(0, c.open.len()-1)]
-	return slices.ContainsFunc(earlier, func(m Message) bool { return endsRequest(m.Type) })
+// HasPipelinedRequest reports whether further messages were sent after a request that is still unanswered. The server would go on with
+// those messages if the oldest pending message failed.
+func (c *Conversation) HasPipelinedRequest() bool {
+	earlier := c.pending.all()[:max(0, c.pending.len()-1)]
+	return slices.ContainsFunc(earlier, func(m PendingMessage) bool { return endsRequest(m.Type) })
 }
 
-// RunsBeforeLast reports whether the server may be at work although it has only a part of the last message that was sent.
-func (c *Conversation) RunsBeforeLast() bool {
+// MayBeBusyDespitePartialMessage reports whether the server may be at work although it has received only a part of the last message. It may be
+// working on an earlier message, or on a COPY.
+func (c *Conversation) MayBeBusyDespitePartialMessage() bool {
 	if c.hasLostTrack || c.copying != noCopy {
 		return true
 	}
-	earlier := c.open.all()[:max(0, c.open.len()-1)]
-	return slices.ContainsFunc(earlier, func(m Message) bool { return RunsCode[m.Type] || m.Type == wire.MsgSync })
+	earlier := c.pending.all()[:max(0, c.pending.len()-1)]
+	return slices.ContainsFunc(earlier, func(m PendingMessage) bool { return MessageRunsCode[m.Type] || m.Type == wire.MsgSync })
 }
 
-// MayRunCode reports whether a message that RunsCode is unanswered.
-func (c *Conversation) MayRunCode() bool {
-	return c.hasLostTrack || slices.ContainsFunc(c.open.all(), func(m Message) bool { return RunsCode[m.Type] })
+// PendingMayRunCode reports whether an unanswered message may run a function on the server (see MessageRunsCode).
+func (c *Conversation) PendingMayRunCode() bool {
+	return c.hasLostTrack || slices.ContainsFunc(c.pending.all(), func(m PendingMessage) bool { return MessageRunsCode[m.Type] })
 }
 
-// RunsCode is set for the types of messages that can run a function. A Bind checks domains and evaluates constants.
-var RunsCode = [256]bool{wire.MsgQuery: true, wire.MsgFunctionCall: true, wire.MsgBind: true, wire.MsgExecute: true}
+// MessageRunsCode is true for the message types that can run a function on the server. Bind is included because it checks domains and
+// evaluates constants. Sync is not included, although its commit can run deferred triggers.
+var MessageRunsCode = [256]bool{wire.MsgQuery: true, wire.MsgFunctionCall: true, wire.MsgBind: true, wire.MsgExecute: true}

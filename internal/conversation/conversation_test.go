@@ -26,11 +26,11 @@ func TestScripts(t *testing.T) {
 				var ok bool
 				switch {
 				case tok[0] == '>':
-					ok = tr.Sent(tok[1])
+					ok = tr.NoteSent(tok[1])
 				case strings.HasPrefix(tok, "<Z:"):
-					ok = tr.Ready(tok[3])
+					ok = tr.NoteReadyForQuery(tok[3])
 				default:
-					ok = tr.Received(tok[1])
+					ok = tr.MatchAnswerToPending(tok[1])
 				}
 				fmt.Fprintf(&out, "%-5s %s\n", tok, state(&tr))
 				if !ok {
@@ -44,11 +44,11 @@ func TestScripts(t *testing.T) {
 }
 
 func state(t *Conversation) string {
-	s := fmt.Sprintf("open=%d status=%c", t.Outstanding(), t.Status())
+	s := fmt.Sprintf("open=%d status=%c", t.PendingCount(), t.TxStatus())
 	for _, f := range []struct {
 		name string
 		on   bool
-	}{{"unsynced", t.unsynced}, {"skipping", t.skipping}, {"copying-in", t.CopyingIn()}, {"lost-track", t.HasLostTrack()}, {"may-owe-ready", t.MayOweReady()}, {"idle", t.Idle()}} {
+	}{{"unsynced", t.unsynced}, {"skipping", t.skipping}, {"copying-in", t.CopyingIn()}, {"lost-track", t.CannotMatchAnswers()}, {"may-owe-ready", t.MaySendExtraReadyForQuery()}, {"idle", t.Idle()}} {
 		if f.on {
 			s += " " + f.name
 		}
@@ -69,23 +69,23 @@ func TestOnlyStreams(t *testing.T) {
 	} {
 		var conversation Conversation
 		conversation.Reset()
-		conversation.Sent(wire.MsgQuery)
-		conversation.Received(wire.MsgCopyBothResponse)
+		conversation.NoteSent(wire.MsgQuery)
+		conversation.MatchAnswerToPending(wire.MsgCopyBothResponse)
 		for _, messageType := range []byte(c.sentAfterTheStart) {
-			conversation.Sent(messageType)
+			conversation.NoteSent(messageType)
 		}
-		if got := conversation.OnlyStreams(); got != c.want {
+		if got := conversation.OnlyStreamsReplication(); got != c.want {
 			t.Errorf("after %s: %t", name, got)
 		}
 	}
 }
 
 func TestQueueKeepsOrderAcrossSizes(t *testing.T) {
-	var q queue
-	var want []Message
+	var q pendingQueue
+	var want []PendingMessage
 	for round := range 200 {
 		for i := range round % 37 {
-			m := Message{Type: byte(round + i)}
+			m := PendingMessage{Type: byte(round + i)}
 			if i%5 == 0 {
 				q.pushFront(m)
 				want = slices.Insert(want, 0, m)
@@ -109,11 +109,11 @@ func BenchmarkSimpleQuery(b *testing.B) {
 	t.Reset()
 	b.ReportAllocs()
 	for b.Loop() {
-		t.Sent(wire.MsgQuery)
-		t.Received(wire.MsgRowDescription)
-		t.Received(wire.MsgDataRow)
-		t.Received(wire.MsgCommandComplete)
-		t.Ready(wire.TxIdle)
+		t.NoteSent(wire.MsgQuery)
+		t.MatchAnswerToPending(wire.MsgRowDescription)
+		t.MatchAnswerToPending(wire.MsgDataRow)
+		t.MatchAnswerToPending(wire.MsgCommandComplete)
+		t.NoteReadyForQuery(wire.TxIdle)
 		if !t.Idle() {
 			b.Fatal("not idle")
 		}

@@ -60,7 +60,7 @@ func (l *line) send(m pgproto3.FrontendMessage) error {
 		return err
 	}
 	l.note(">%c %s", b[0], strings.Trim(fmt.Sprintf("%+v", m), "&{}"))
-	if !l.conversation.Sent(b[0]) {
+	if !l.conversation.NoteSent(b[0]) {
 		return fmt.Errorf("%c is refused", b[0])
 	}
 	l.toServer = append(l.toServer, m)
@@ -93,10 +93,10 @@ func (l *line) receive() error {
 	var ok bool
 	if a.typ == wire.MsgReadyForQuery {
 		l.note("<Z:%c", a.status)
-		ok = l.conversation.Ready(a.status)
+		ok = l.conversation.NoteReadyForQuery(a.status)
 	} else {
 		l.note("<%c", a.typ)
-		ok = l.conversation.Received(a.typ)
+		ok = l.conversation.MatchAnswerToPending(a.typ)
 	}
 	if !ok {
 		return fmt.Errorf("the conversation does not understand %c", a.typ)
@@ -127,18 +127,18 @@ func (l *line) check() error {
 	case t.Idle() && !idle:
 		return fmt.Errorf("idle is claimed early: %d messages to the server, %d to the client, server at rest: %v",
 			len(l.toServer), len(l.toClient), l.engine.AtRest())
-	case t.MayOweReady(): // A session settles that with a request of its own, as converse does at the end.
+	case t.MaySendExtraReadyForQuery(): // A session settles that with a request of its own, as converse does at the end.
 		return nil
-	case t.AtRest() && !quiet:
+	case t.IsBetweenRequests() && !quiet:
 		return fmt.Errorf("rest is claimed early: %d messages to the server, %d to the client", len(l.toServer), len(l.toClient))
-	case t.HasLostTrack() || l.ended:
+	case t.CannotMatchAnswers() || l.ended:
 		return nil
 	case idle && !t.Idle():
 		return fmt.Errorf("everything is at rest and the conversation is not idle")
-	case quiet && !t.AtRest():
+	case quiet && !t.IsBetweenRequests():
 		return fmt.Errorf("nothing is under way and the conversation is not at rest")
-	case quiet && t.Status() != l.engine.Status():
-		return fmt.Errorf("status is %c, the server's %c", t.Status(), l.engine.Status())
+	case quiet && t.TxStatus() != l.engine.Status():
+		return fmt.Errorf("status is %c, the server's %c", t.TxStatus(), l.engine.Status())
 	}
 	return nil
 }
@@ -172,7 +172,7 @@ func converse(r *rand.Rand, pieces int, next func() [][]pgproto3.FrontendMessage
 		if len(l.toClient) > 0 {
 			steps = append(steps, l.receive)
 		}
-		if len(steps) == 0 && l.conversation.AtRest() && l.conversation.MayOweReady() {
+		if len(steps) == 0 && l.conversation.IsBetweenRequests() && l.conversation.MaySendExtraReadyForQuery() {
 			sending = [][]pgproto3.FrontendMessage{{&pgproto3.Close{ObjectType: wire.ObjectPortal, Name: "none"}, &pgproto3.Sync{}}}
 			continue
 		}
@@ -213,7 +213,7 @@ func TestIdleExactlyWhenServerIs(t *testing.T) {
 		if err != nil {
 			t.Fatalf("seed %d:\n%s\n%v", seed, strings.Join(l.log, "\n"), err)
 		}
-		if l.conversation.HasLostTrack() {
+		if l.conversation.CannotMatchAnswers() {
 			lost++
 		}
 		if l.ended {
@@ -242,13 +242,13 @@ func TestSensibleClientsAreAlwaysFollowed(t *testing.T) {
 	for seed := first; seed < last; seed++ {
 		r := rand.New(rand.NewPCG(seed, 3))
 		l, err := converse(r, 1+r.IntN(6), func() [][]pgproto3.FrontendMessage { return sensible(r) })
-		if err == nil && l.conversation.HasLostTrack() {
+		if err == nil && l.conversation.CannotMatchAnswers() {
 			err = fmt.Errorf("lost-track")
 		}
 		if err == nil && l.ended {
 			err = fmt.Errorf("the server has ended the session: not so sensible")
 		}
-		if err == nil && !l.conversation.AtRest() {
+		if err == nil && !l.conversation.IsBetweenRequests() {
 			err = fmt.Errorf("not at rest at the end")
 		}
 		if err != nil {

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Numbers of linux/aio_abi.h and fs/aio.c, which package unix lacks.
+// Constants from linux/aio_abi.h and fs/aio.c, which package unix lacks.
 const (
 	aioRead  = 0
 	aioWrite = 1
@@ -33,7 +33,7 @@ type aioEvent struct {
 	result, _ int64
 }
 
-// aioHeader is struct aio_ring, which the events follow. The kernel maps it into the process, and its address names the context.
+// aioHeader is struct aio_ring. The kernel maps it into the process, followed by the events. Its address is the ID of the AIO context.
 type aioHeader struct {
 	_, eventCount        uint32
 	head, tail           uint32
@@ -42,28 +42,29 @@ type aioHeader struct {
 	length               uint32
 }
 
-// isOfLinux is false under gVisor, which leaves the header zero. It runs each call on a goroutine of its own, so a trial alone could
-// pass by chance.
-func (h *aioHeader) isOfLinux() bool {
+// isNativeLinux reports whether the header was filled in by a real Linux kernel. gVisor leaves the header zero. gVisor runs each call on a
+// separate goroutine, so selfTestQueue alone could pass there by chance.
+func (h *aioHeader) isNativeLinux() bool {
 	return h.magic == aioMagic && h.incompatibleFeatures == 0 && uintptr(h.length) == unsafe.Sizeof(*h)
 }
 
-// aio is the callQueue of io_submit(2). Linux makes a call on a socket inside io_submit, just as it makes read(2) or write(2). So the
-// socket must be non-blocking, and a write to a closed one raises SIGPIPE, which Go's runtime ignores (docs/dev/decisions/0117-aio.md).
-type aio struct {
+// aioQueue is the syscallQueue that uses io_submit(2). Linux performs a read or write of a socket synchronously inside io_submit, just like
+// read(2) or write(2). The socket must therefore be non-blocking. A write to a closed socket raises SIGPIPE, which Go's runtime ignores
+// (docs/dev/decisions/0117-aio.md).
+type aioQueue struct {
 	context  *aioHeader
 	events   []aioEvent
-	requests [ringSize]aioRequest
-	pointers [ringSize]*aioRequest
+	requests [maxBatchedCalls]aioRequest
+	pointers [maxBatchedCalls]*aioRequest
 }
 
-// newAIO fails where the kernel or a sandbox refuses, and with EAGAIN where fs.aio-max-nr is used up.
-func newAIO() (callQueue, error) {
-	a := new(aio)
-	if _, _, e := syscall.Syscall(unix.SYS_IO_SETUP, ringSize, uintptr(unsafe.Pointer(&a.context)), 0); e != 0 {
+// newAIOQueue fails if the kernel or a sandbox refuses AIO or only emulates it. It fails with EAGAIN if fs.aio-max-nr is used up.
+func newAIOQueue() (syscallQueue, error) {
+	a := new(aioQueue)
+	if _, _, e := syscall.Syscall(unix.SYS_IO_SETUP, maxBatchedCalls, uintptr(unsafe.Pointer(&a.context)), 0); e != 0 {
 		return nil, os.NewSyscallError("io_setup", e)
 	}
-	if a.context == nil || !a.context.isOfLinux() {
+	if a.context == nil || !a.context.isNativeLinux() {
 		a.close()
 		return nil, errors.New("io_submit is emulated, so it may finish calls late")
 	}
@@ -75,16 +76,16 @@ func newAIO() (callQueue, error) {
 	return a, nil
 }
 
-// submit implements callQueue. The kernel stops at the first call that it cannot take, and forgets the rest.
-func (a *aio) submit(calls []transfer) (int, error) {
+// submit implements syscallQueue. The kernel stops at the first call that it cannot accept, and ignores the remaining calls.
+func (a *aioQueue) submit(calls []socketCall) (int, error) {
 	for i := range calls {
 		c := &calls[i]
 		op := uint16(aioRead)
-		if c.send {
+		if c.isWrite {
 			op = aioWrite
 		}
-		a.requests[i] = aioRequest{index: uint64(i), op: op, fd: c.fd, addr: c.address(), length: uint64(len(c.b))}
-		c.result = notMade
+		a.requests[i] = aioRequest{index: uint64(i), op: op, fd: c.fd, addr: c.bufferAddress(), length: uint64(len(c.buf))}
+		c.result = resultRetry
 	}
 	taken, _, e := syscall.RawSyscall6(unix.SYS_IO_SUBMIT, uintptr(unsafe.Pointer(a.context)), uintptr(len(calls)), uintptr(unsafe.Pointer(&a.pointers)), 0, 0, 0)
 	if e != 0 {
@@ -93,12 +94,13 @@ func (a *aio) submit(calls []transfer) (int, error) {
 	return int(taken), nil
 }
 
-// collect implements callQueue. The kernel lets a process take the events itself, which saves a call of io_getevents.
-func (a *aio) collect(calls []transfer) (ended int) {
+// collect implements syscallQueue. It reads the events directly from the mapped ring, which the kernel allows and which saves a call of
+// io_getevents.
+func (a *aioQueue) collect(calls []socketCall) (ended int) {
 	at, end := a.context.head, atomic.LoadUint32(&a.context.tail)
 	for at != end {
 		done := &a.events[at]
-		calls[done.index].finish(int32(done.result))
+		calls[done.index].setResult(int32(done.result))
 		ended++
 		at++
 		if int(at) == len(a.events) {
@@ -109,11 +111,12 @@ func (a *aio) collect(calls []transfer) (ended int) {
 	return ended
 }
 
-func (*aio) wait() { _, _, _ = syscall.RawSyscall(unix.SYS_SCHED_YIELD, 0, 0, 0) }
+func (*aioQueue) wait() { _, _, _ = syscall.RawSyscall(unix.SYS_SCHED_YIELD, 0, 0, 0) }
 
-// close blocks for some tens of milliseconds, in which the kernel waits for RCU grace periods. The end of the process would do the same.
-func (a *aio) close() {
+// close blocks for some tens of milliseconds, while the kernel waits for RCU grace periods. Without close, the process would wait just as
+// long when it exits.
+func (a *aioQueue) close() {
 	context := uintptr(unsafe.Pointer(a.context))
-	a.context, a.events = nil, nil // The collector must not find pointers to memory that is unmapped.
+	a.context, a.events = nil, nil // The garbage collector must not find pointers to unmapped memory.
 	_, _, _ = syscall.Syscall(unix.SYS_IO_DESTROY, context, 0, 0)
 }

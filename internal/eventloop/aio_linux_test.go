@@ -13,30 +13,30 @@ import (
 
 // The kernel stops at a call that it cannot take. That leaks no slot, also when the events have gone round their buffer several times.
 func TestAIOTakesAPart(t *testing.T) {
-	queue := try.Get(newCallQueue(AIO))
+	queue := try.Get(newSyscallQueue(AIO))
 	defer queue.close()
 	fds := try.Get(unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0))
 	defer unix.Close(fds[0])
 	defer unix.Close(fds[1])
-	write := transfer{send: true, fd: int32(fds[0]), b: []byte("abc")}
-	read := transfer{fd: int32(fds[1]), b: make([]byte, 8)}
-	u := bundler{queue: queue, calls: []transfer{write, read, {fd: -1}, write}}
-	for round := range 3 * len(queue.(*aio).events) {
-		u.run(new(loop))
+	write := socketCall{isWrite: true, fd: int32(fds[0]), buf: []byte("abc")}
+	read := socketCall{fd: int32(fds[1]), buf: make([]byte, 8)}
+	u := syscallBatcher{queue: queue, calls: []socketCall{write, read, {fd: -1}, write}}
+	for round := range 3 * len(queue.(*aioQueue).events) {
+		u.submitAndWait(new(loop))
 		var got []int32
 		for _, call := range u.calls {
 			got = append(got, call.result)
 		}
-		if !slices.Equal(got, []int32{3, 3, notMade, notMade}) {
+		if !slices.Equal(got, []int32{3, 3, resultRetry, resultRetry}) {
 			t.Fatalf("round %d has the results %d", round, got)
 		}
 	}
 }
 
 func TestALateKernelFailsTheProof(t *testing.T) {
-	queue := try.Get(newAIO())
+	queue := try.Get(newAIOQueue())
 	defer queue.close()
-	if prove(&troubledQueue{callQueue: queue, takes: ringSize, isLate: true}) == nil {
+	if selfTestQueue(&troubledQueue{syscallQueue: queue, takes: maxBatchedCalls, isLate: true}) == nil {
 		t.Error("it has passed")
 	}
 }

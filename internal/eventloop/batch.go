@@ -19,7 +19,7 @@ type batch struct {
 	at     int
 	in     []byte
 
-	bundler *bundler // nil: each read and write is a system call
+	bundler *syscallBatcher // nil: each read and write is a system call
 
 	defers bool
 	writes []deferredWrite // writes[sent:] are still to be sent; none is of a closed connection
@@ -159,7 +159,7 @@ func (b *batch) flush() {
 		b.sent++
 		c, p := w.c, b.out[w.from:w.to]
 		if b.bundler != nil {
-			b.bundler.makeRoom(c)
+			b.bundler.flushUnlessWriteFits(c)
 		}
 		if w.doubter != nil && w.doubter.Outdated() { // the process may have stood still since the handler wrote
 			c.state |= held
@@ -170,14 +170,14 @@ func (b *batch) flush() {
 		}
 		c.loop.count.Writes++
 		if b.bundler != nil {
-			b.bundler.add(w, p)
+			b.bundler.addWrite(w, p)
 			continue
 		}
 		n, err := fdSend(c.fd, p) // not through rawSend: each return behind a system call is mispredicted
 		c.wrote(p, n, err)
 	}
 	if b.bundler != nil {
-		b.bundler.send()
+		b.bundler.flushWrites()
 	}
 	clear(b.writes)
 	b.writes, b.sent, b.out = b.writes[:0], 0, b.out[:0]

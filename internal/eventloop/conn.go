@@ -54,8 +54,8 @@ type rare struct {
 	err          error
 	unread       []byte         // read ahead by an earlier batch
 	remote       netip.AddrPort // unless it is IPv4
-	stashedBytes int            // see countStash
-	spent        bool           // see ReadRest
+	stashedBytes int            // see updateStashAccounting
+	spent        bool           // see StashRemainingInput
 }
 
 func (c *Conn) more() *rare {
@@ -174,7 +174,7 @@ func (c *Conn) Stash(b []byte) {
 		kept := append(l.pool.get(len(b)), b...)
 		c.Unstash()
 		c.stash = kept
-		c.countStash()
+		c.updateStashAccounting()
 	}
 }
 
@@ -193,7 +193,7 @@ func (c *Conn) Unstash() {
 		l.pool.put(c.stash)
 	}
 	c.stash = nil
-	c.countStash()
+	c.updateStashAccounting()
 }
 
 // settle ends a delivery: what is still stashed of the bytes in the shared buffer gets a buffer of the connection's own.
@@ -215,7 +215,7 @@ func (l *loop) settle(c *Conn) {
 	default: // the next read of any connection overwrites the shared buffer
 		c.stash = append(l.pool.get(len(c.stash)), c.stash...)
 	}
-	c.countStash()
+	c.updateStashAccounting()
 }
 
 // Pause stops OnData until Resume; hang-ups are still reported. Idempotent.

@@ -81,7 +81,7 @@ func (l *loop) pump(c *Conn) {
 func (c *Conn) due() bool {
 	switch {
 	case c.has(closed | reported | passed):
-		return restDue(c)
+		return shouldDeliverRemainingInput(c)
 	case c.has(drained | ended | hungUp):
 		return true
 	}
@@ -94,7 +94,7 @@ func (l *loop) step(c *Conn, left *int) bool {
 	case c.state&^(local|watchesOut) == readable && !c.isSuspended(): // the usual case needs no other test
 		return l.read(c, left)
 	case c.has(closed | reported | passed):
-		return restDue(c) && stepRest(l, c, left)
+		return shouldDeliverRemainingInput(c) && deliverRemainingInput(l, c, left)
 	case c.has(flushing):
 		return l.stepFlushing(c)
 	case c.isSuspended():

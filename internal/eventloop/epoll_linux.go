@@ -10,7 +10,7 @@ import (
 	"time"
 	"unsafe"
 
-	"fencepost/internal/mono"
+	"fencepost/internal/monotime"
 
 	"golang.org/x/sys/unix"
 )
@@ -42,8 +42,8 @@ type epoll struct {
 	n, at int // batch[at:n] is still to be worked off
 
 	pace    pace
-	parking *parking // nil in a group of several loops
-	yielded mono.Time
+	parking *netpollWaiter // nil in a group of several loops
+	yielded monotime.Time
 
 	// wakeMu guards wfd against a wake that comes when the loop has ended and the number may belong to somebody else.
 	wakeMu sync.Mutex
@@ -66,7 +66,7 @@ func newEpoll(l *loop) (*epoll, error) {
 		return nil, err
 	}
 	if l.opt.Loops == 1 {
-		p.parking, _ = newParking(p) // it only saves time
+		p.parking, _ = newNetpollWaiter(p) // it only saves time
 	}
 	return p, nil
 }
@@ -88,7 +88,7 @@ func (p *epoll) wake() {
 
 func (p *epoll) wait(mayBlock bool) int {
 	now := p.l.clock.now
-	parks := p.parking != nil && p.parking.open
+	parks := p.parking != nil && p.parking.isAttached
 	busy := p.pace.step(now, p.n > 0, parks)
 	p.n, p.at = 0, 0
 	if (parks || !busy) && p.waitCalmly(mayBlock, busy) {
@@ -115,7 +115,7 @@ func (p *epoll) waitCalmly(mayBlock, busy bool) bool {
 	p.l.publish()
 	timeout := time.Duration(0)
 	if mayBlock {
-		timeout = p.l.untilTimer(mono.Now())
+		timeout = p.l.untilTimer(monotime.Now())
 	}
 	if p.parking != nil && p.parking.wait(p.l.clock.now, timeout, busy) {
 		return true
@@ -177,7 +177,7 @@ func (p *epoll) special(fd int) {
 		p.l.count.Wakeups++
 		return
 	}
-	if p.parking != nil && fd == p.parking.alarm {
+	if p.parking != nil && fd == p.parking.timerFD {
 		return // edge-triggered, so it need not be read
 	}
 	for _, a := range p.l.acceptors {

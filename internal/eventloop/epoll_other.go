@@ -14,8 +14,8 @@ const defaultKind = Portable
 
 var errNoEpoll = errors.New("eventloop: epoll loops exist on Linux only")
 
-func checkSeccomp(Kind) error              { return nil }
-func newCallQueue(Kind) (callQueue, error) { return nil, errNoEpoll }
+func checkSeccomp(Kind) error                    { return nil }
+func newSyscallQueue(Kind) (syscallQueue, error) { return nil, errNoEpoll }
 
 func newEpoll(*loop) (poller, error)          { return nil, errNoEpoll }
 func fdSocket(nc net.Conn) (*socket, error)   { nc.Close(); return nil, errNoEpoll }

@@ -12,7 +12,7 @@
 // drained, then the next event. Bytes a handler keeps with Conn.Stash stay in the loop's shared read buffer until the
 // run queue has been drained, so that a checkout answered within the turn forwards them without a copy; whatever is
 // still stashed then is copied once. When several sockets are ready together, an Epoll loop reads them all first and sends short
-// writes last (batch.go). An IOUring or AIO loop is an Epoll loop that needs one system call for each of these two passes (bundle.go).
+// writes last (batch.go). An IOUring or AIO loop is an Epoll loop that needs one system call for each of these two passes (syscallbatch.go).
 package eventloop
 
 import (
@@ -20,7 +20,7 @@ import (
 	"net/netip"
 	"time"
 
-	"fencepost/internal/mono"
+	"fencepost/internal/monotime"
 
 	"github.com/asynkron/protoactor-go/actor"
 )
@@ -38,7 +38,7 @@ type Loop interface {
 	Clock() *Clock
 	// Now is that time as a time.Time, which costs more.
 	Now() time.Time
-	// IsShortOfMemory reports whether stashes have reached their limit. A handler that has stashed SmallRead bytes should then not wait
+	// IsShortOfMemory reports whether stashes have reached their limit. A handler that has stashed SmallReadSize bytes should then not wait
 	// for more, if it can do without.
 	IsShortOfMemory() bool
 	// Post queues fn behind everything queued before (any goroutine). It reports false once the loop has stopped: fn
@@ -66,10 +66,10 @@ type Loop interface {
 }
 
 // Clock is the time of a loop, which stands still during a turn. It may be read only on that loop.
-type Clock struct{ now mono.Time }
+type Clock struct{ now monotime.Time }
 
 // Now is the time of the last wake-up.
-func (c *Clock) Now() mono.Time { return c.now }
+func (c *Clock) Now() monotime.Time { return c.now }
 
 // AcceptPause is how long a listener rests after accept failed for want of descriptors or memory.
 const AcceptPause = time.Second
@@ -96,7 +96,7 @@ type Handler interface {
 	OnDrained(c *Conn)
 	// OnClosed says that the peer closed (io.EOF) or the socket failed. Called at most once, never after Close, also
 	// while the connection is paused. Bytes that arrived before the end are delivered first unless the connection is
-	// paused; see ReadRest for those. The handler must call Close.
+	// paused; see StashRemainingInput for those. The handler must call Close.
 	OnClosed(c *Conn, err error)
 }
 
@@ -120,7 +120,7 @@ type Timer struct {
 	// panic in Fire is escalated to its supervisor. With nil a panic is told to Options.Panicked only.
 	Mailbox *Mailbox
 
-	when mono.Time
+	when monotime.Time
 	slot int32  // 1 + position in the loop's heap, -1 while withheld, 0 when not armed
 	seq  uint32 // order of arming, for timers of the same instant
 }

@@ -84,9 +84,9 @@ func NewGroup(opt Options) (*Group, error) {
 	}
 	switch opt.Kind {
 	case Auto:
-		g.opt.Kind = bundleFastest(g.loops)
+		g.opt.Kind = enableFastestBatching(g.loops)
 	case IOUring, AIO:
-		g.fallback = bundleAll(g.loops, opt.Kind)
+		g.fallback = enableBatching(g.loops, opt.Kind)
 		if g.fallback != nil {
 			g.opt.Kind = Epoll
 		}
@@ -103,7 +103,7 @@ func NewGroup(opt Options) (*Group, error) {
 		return g, nil
 	}
 	for _, l := range g.loops {
-		guard.Loop(nil, l.run)
+		guard.GoRestartOnPanic(nil, l.run)
 	}
 	return g, nil
 }

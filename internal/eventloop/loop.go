@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"fencepost/internal/cacheline"
-	"fencepost/internal/mono"
+	"fencepost/internal/monotime"
 )
 
 const (
@@ -79,7 +79,7 @@ type loop struct {
 	awoke    atomic.Int64 // the clock's time, for other goroutines
 	sleeping atomic.Bool  // set by the loop before it waits, cleared by whoever wakes it
 	waiting  atomic.Bool  // set and cleared by the loop
-	woken    atomic.Int64 // when it was last woken by a task, as a mono.Time
+	woken    atomic.Int64 // when it was last woken by a task, as a monotime.Time
 	mailbox  atomic.Uint32
 	ended    chan struct{}
 
@@ -93,7 +93,7 @@ type loop struct {
 	// Loop only from here.
 	clock   Clock
 	arrived int // how many events the last wait has brought
-	handoff handoff
+	handoff handoffSlot
 	queue   []task // tasks taken from in; queue[at:] are still to run
 	at      int
 	taken   uint64 // posted at the last refill
@@ -108,7 +108,7 @@ type loop struct {
 	waste   []byte   // for input nobody wants; made when first needed
 	sealing *sealing // what TLS connections share; made with the first
 	pool    bufferPool
-	// stashedBytes and isFlowing are explained in stashes.go.
+	// stashedBytes and isFlowing are explained in loopstashbudget.go.
 	stashedBytes int
 	isFlowing    bool
 	ready        []*Conn // ready[readyAt:] have something to do that no event will announce
@@ -130,8 +130,8 @@ var _ Loop = (*loop)(nil)
 func newLoop(g *Group, index int) *loop {
 	l := &loop{
 		index: index, group: g, opt: &g.opt, buf: make([]byte, bufferSize), ended: make(chan struct{}),
-		in: cacheline.NewList[task](), queue: cacheline.NewList[task](),
-		batch: batch{events: cacheline.NewList[readiness](), writes: cacheline.NewList[deferredWrite]()},
+		in: cacheline.NewAlignedSlice[task](), queue: cacheline.NewAlignedSlice[task](),
+		batch: batch{events: cacheline.NewAlignedSlice[readiness](), writes: cacheline.NewAlignedSlice[deferredWrite]()},
 	}
 	l.readClock()
 	return l
@@ -150,10 +150,10 @@ func (l *loop) Index() int { return l.index }
 func (l *loop) Clock() *Clock { return &l.clock }
 
 // Now implements Loop.
-func (l *loop) Now() time.Time { return l.clock.now.Time() }
+func (l *loop) Now() time.Time { return l.clock.now.ToTime() }
 
 func (l *loop) readClock() {
-	l.clock.now = mono.Now()
+	l.clock.now = monotime.Now()
 	l.awoke.Store(int64(l.clock.now))
 }
 
@@ -180,7 +180,7 @@ func (l *loop) enqueue(t task) bool {
 // and looks at the queue second, so one of the two sees the other.
 func (l *loop) rouse() {
 	if l.sleeping.Load() && l.sleeping.CompareAndSwap(true, false) {
-		l.woken.Store(int64(mono.Now()))
+		l.woken.Store(int64(monotime.Now()))
 		l.poll.wake()
 	}
 }
@@ -254,5 +254,5 @@ func (l *loop) heartbeat() time.Time {
 		}
 		seen = max(seen, l.woken.Load())
 	}
-	return mono.Time(seen).Time()
+	return monotime.Time(seen).ToTime()
 }

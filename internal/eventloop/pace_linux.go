@@ -3,7 +3,7 @@ package eventloop
 import (
 	"time"
 
-	"fencepost/internal/mono"
+	"fencepost/internal/monotime"
 )
 
 const (
@@ -17,12 +17,12 @@ const (
 // Each change from calm to busy makes Go's sysmon wake some 60 times, so changes are rare: a loop is busy from about 100 wake-ups a second
 // on (250 if it parks), and calm again at most maxCredit after the last (docs/dev/decisions/0009-stop-the-world.md).
 type pace struct {
-	until mono.Time // when the credit is used up
+	until monotime.Time // when the credit is used up
 	busy  bool
 }
 
 // step accounts for the last wait, and reports whether the next one is raw.
-func (p *pace) step(now mono.Time, hadEvents, parks bool) (busy bool) {
+func (p *pace) step(now monotime.Time, hadEvents, parks bool) (busy bool) {
 	credit := max(p.until.Sub(now), 0)
 	p.busy = credit >= busyCredit || p.busy && credit > 0
 	switch {

@@ -4,13 +4,13 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/internal/mono"
+	"fencepost/internal/monotime"
 )
 
 func TestPace(t *testing.T) {
 	const ms = time.Millisecond
 	var p pace
-	var now mono.Time
+	var now monotime.Time
 	for _, c := range []struct {
 		what    string
 		waits   int

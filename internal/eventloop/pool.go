@@ -7,7 +7,7 @@ type bufferPool struct {
 }
 
 var (
-	poolSizes = [...]int{512, SmallRead, maxRecord + SmallRead, bufferSize}
+	poolSizes = [...]int{512, SmallReadSize, maxRecord + SmallReadSize, bufferSize}
 	poolKeeps = [...]int{1024, 256, 32, 22} // buffers kept of each size: at most 3.5 MiB
 )
 

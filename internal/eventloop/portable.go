@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"fencepost/internal/guard"
-	"fencepost/internal/mono"
+	"fencepost/internal/monotime"
 )
 
 // portable is the poller of a Portable loop: it waits on a channel, and its events come from streams.
@@ -50,7 +50,7 @@ func (p *portable) pending() bool {
 func (p *portable) wait(mayBlock bool) int {
 	p.l.publish()
 	if mayBlock && !p.pending() {
-		p.sleep(p.l.untilTimer(mono.Now()))
+		p.sleep(p.l.untilTimer(monotime.Now()))
 	}
 	p.collect()
 	return len(p.batch)
@@ -138,7 +138,7 @@ func (p *portable) listen(nl net.Listener, accept func(Socket), failed func(erro
 	}
 	guard.Go(guard.LogOnly, func() {
 		defer p.l.group.running.Done()
-		guard.Repeat(a.closed, a.run)
+		guard.RunRestartOnPanic(a.closed, a.run)
 	})
 	return a, nil
 }

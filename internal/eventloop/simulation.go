@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"fencepost/internal/mono"
+	"fencepost/internal/monotime"
 )
 
 // simulation runs the loops of a seeded group on one goroutine, one step at a time, each picked by a generator among
@@ -96,7 +96,7 @@ func (s *simulation) gather() (stopping bool) {
 func (s *simulation) wait() {
 	first := time.Duration(-1)
 	for _, l := range s.group.loops {
-		if d := l.untilTimer(mono.Now()); d >= 0 && (first < 0 || d < first) {
+		if d := l.untilTimer(monotime.Now()); d >= 0 && (first < 0 || d < first) {
 			first = d
 		}
 		l.publish()

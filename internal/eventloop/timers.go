@@ -3,7 +3,7 @@ package eventloop
 import (
 	"time"
 
-	"fencepost/internal/mono"
+	"fencepost/internal/monotime"
 )
 
 // timerHeap is a binary heap of armed timers, the earliest first; timers of the same instant in the order of arming.
@@ -17,7 +17,7 @@ func before(a, b *Timer) bool {
 	return a.when < b.when || a.when == b.when && int32(a.seq-b.seq) < 0
 }
 
-func (h *timerHeap) arm(t *Timer, when mono.Time) {
+func (h *timerHeap) arm(t *Timer, when monotime.Time) {
 	if t.slot != 0 {
 		h.disarm(t)
 	}
@@ -90,7 +90,7 @@ func (h *timerHeap) down(i int) {
 
 // due takes the earliest timer if its time has come and it was armed before the arming numbered limit, which keeps a
 // timer that re-arms itself with no delay from going round for ever. Timers of suspended actors are set aside.
-func (h *timerHeap) due(now mono.Time, limit uint32) *Timer {
+func (h *timerHeap) due(now monotime.Time, limit uint32) *Timer {
 	for len(h.heap) > 0 {
 		t := h.heap[0]
 		if t.when > now || int32(t.seq-limit) >= 0 {
@@ -107,7 +107,7 @@ func (h *timerHeap) due(now mono.Time, limit uint32) *Timer {
 }
 
 // release arms the timers that were withheld for the actor of mb again, to fire at once.
-func (h *timerHeap) release(mb *Mailbox, now mono.Time) {
+func (h *timerHeap) release(mb *Mailbox, now monotime.Time) {
 	for i := 0; i < len(h.withheld); {
 		if t := h.withheld[i]; t.Mailbox == mb {
 			h.arm(t, now) // also takes it off the list
@@ -154,7 +154,7 @@ func (l *loop) fire(t *Timer) {
 }
 
 // untilTimer is the time from now until the earliest timer is due, negative without one.
-func (l *loop) untilTimer(now mono.Time) time.Duration {
+func (l *loop) untilTimer(now monotime.Time) time.Duration {
 	if len(l.timers.heap) == 0 {
 		return -1
 	}

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"fencepost/internal/mono"
+	"fencepost/internal/monotime"
 )
 
 func TestTimers(t *testing.T) {
@@ -90,13 +90,13 @@ func TestTimerHeap(t *testing.T) {
 	var h timerHeap
 	timers := make([]Timer, 5000)
 	for i := range timers {
-		h.arm(&timers[i], mono.Time(i*7919%100))
+		h.arm(&timers[i], monotime.Time(i*7919%100))
 	}
 	for i := 0; i < len(timers); i += 3 {
 		h.disarm(&timers[i])
 	}
 	for i := 1; i < len(timers); i += 3 {
-		h.arm(&timers[i], mono.Time(i*31%50))
+		h.arm(&timers[i], monotime.Time(i*31%50))
 	}
 	var last *Timer
 	n := 0

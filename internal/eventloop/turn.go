@@ -179,7 +179,7 @@ func (l *loop) finish() (done bool) {
 	}
 	l.publish()
 	l.poll.close()
-	l.batch.unbundle()
+	l.batch.closeBatcher()
 	return true
 }
 

@@ -3,26 +3,27 @@ package guard
 import "time"
 
 const (
-	shortestPause = 100 * time.Millisecond
-	longestPause  = 5 * time.Second
-	// A part that has run for recoveredAfter without a failure is restarted at once again.
-	recoveredAfter = 10 * time.Second
+	minRestartDelay = 100 * time.Millisecond
+	maxRestartDelay = 5 * time.Second
+	// backoffResetAfter is how long a component must run without a failure for its next restart to be immediate again.
+	backoffResetAfter = 10 * time.Second
 )
 
-// Backoff spaces the restarts of one part. The first is immediate; then the pause doubles from 100 ms to 5 s. The zero value is ready.
-type Backoff struct {
-	pause     time.Duration
-	restarted time.Time
+// RestartBackoff spaces out the restarts of one component, such as an actor. The first restart is immediate, and then the delay doubles
+// from 100 ms up to 5 s. The zero value is ready to use.
+type RestartBackoff struct {
+	delay       time.Duration
+	restartedAt time.Time
 }
 
-// Next records a failure, and returns how long to wait before the restart.
-func (b *Backoff) Next(now time.Time) time.Duration {
-	restarts.Add(1)
-	if now.Sub(b.restarted) >= recoveredAfter {
-		b.pause = 0
+// NextDelay records a failure, and returns how long to wait before the restart.
+func (b *RestartBackoff) NextDelay(now time.Time) time.Duration {
+	restartCount.Add(1)
+	if now.Sub(b.restartedAt) >= backoffResetAfter {
+		b.delay = 0
 	} else {
-		b.pause = min(max(2*b.pause, shortestPause), longestPause)
+		b.delay = min(max(2*b.delay, minRestartDelay), maxRestartDelay)
 	}
-	b.restarted = now.Add(b.pause)
-	return b.pause
+	b.restartedAt = now.Add(b.delay)
+	return b.delay
 }

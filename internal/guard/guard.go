@@ -1,12 +1,13 @@
-// Package guard is the only way in which Fencepost starts a goroutine or recovers from a panic.
+// Package guard is the only way in which Fencepost starts a goroutine or recovers from a panic. The exception is that the event loops call
+// recover themselves (see RecordPanic).
 //
 // A panic is logged and counted where it is caught. It then goes to whoever depends on the work:
 //
-//	Go, AfterFunc, AfterDone   to the Owner; for an actor's goroutine that is strategy.Owner
-//	Group                      to the goroutine that waits for the group
-//	Run, Call, Get             to the caller, as a value
-//	Contain                    to nobody: the caller goes on
-//	Loop                       to nobody: the function runs again
+//	Go, AfterFunc, AfterContextDone      to the PanicHandler; an actor's goroutine uses supervision.PanicForwarder
+//	Group                                to the goroutine that waits for the group
+//	CatchPanic, PanicToError             to the caller, as a value
+//	LogPanicAndContinue                  to nobody: the caller continues
+//	GoRestartOnPanic, RunRestartOnPanic  to nobody: the function runs again
 //
 // Guarded code must release its locks and sockets with defer.
 package guard
@@ -18,105 +19,108 @@ import (
 	"time"
 )
 
-// Owner is told of a panic, on the goroutine that had it and after the deferred calls. It answers those who wait for the work.
-type Owner func(*Panic)
+// PanicHandler is called after a panic, on the goroutine that panicked and after the deferred calls have run. Its job is to answer whoever
+// waits for the failed work.
+type PanicHandler func(*Panic)
 
-// LogOnly is the Owner of work that nobody waits for, or whose deferred calls have already given the answer.
+// LogOnly is the PanicHandler for work that nobody waits for, or whose deferred calls have already sent the answer.
 func LogOnly(*Panic) {}
 
-// Go runs work on a new goroutine.
-func Go(owner Owner, work func()) {
-	go owner.Run(work)
+// Go runs work on a new goroutine, and passes a panic to the PanicHandler.
+func Go(onPanic PanicHandler, work func()) {
+	go onPanic.Run(work)
 }
 
-// AfterFunc is time.AfterFunc with an owner.
-func AfterFunc(owner Owner, d time.Duration, work func()) *time.Timer {
-	return time.AfterFunc(d, func() { owner.Run(work) })
+// AfterFunc is like time.AfterFunc, but passes a panic of work to the PanicHandler.
+func AfterFunc(onPanic PanicHandler, d time.Duration, work func()) *time.Timer {
+	return time.AfterFunc(d, func() { onPanic.Run(work) })
 }
 
-// AfterDone is context.AfterFunc with an owner.
-func AfterDone(ctx context.Context, owner Owner, work func()) (stop func() bool) {
-	return context.AfterFunc(ctx, func() { owner.Run(work) })
+// AfterContextDone is like context.AfterFunc, but passes a panic of work to the PanicHandler.
+func AfterContextDone(ctx context.Context, onPanic PanicHandler, work func()) (stop func() bool) {
+	return context.AfterFunc(ctx, func() { onPanic.Run(work) })
 }
 
-// Run runs work on the caller's goroutine, and hands a panic to the owner.
-func (o Owner) Run(work func()) {
-	if p := Run(work); p != nil {
-		Contain(func() { o(p) }) // A panic of the owner itself can only be logged.
+// Run runs work on the caller's goroutine, and passes a panic to the handler.
+func (o PanicHandler) Run(work func()) {
+	if p := CatchPanic(work); p != nil {
+		LogPanicAndContinue(func() { o(p) }) // A panic of the handler itself can only be logged.
 	}
 }
 
-// Run runs work on the caller's goroutine. It returns nil unless work panics.
-func Run(work func()) (p *Panic) {
+// CatchPanic runs work on the caller's goroutine. It returns nil unless work panics.
+func CatchPanic(work func()) (p *Panic) {
 	defer func() {
 		if reason := recover(); reason != nil {
-			p = Caught(reason)
+			p = RecordPanic(reason)
 		}
 	}()
 	work()
 	return nil
 }
 
-// Call runs work on the caller's goroutine. It returns the error of work, or a *Panic.
-func Call(work func() error) (err error) {
-	if p := Run(func() { err = work() }); p != nil {
+// PanicToError runs work on the caller's goroutine. It returns the error of work, or a *Panic.
+func PanicToError(work func() error) (err error) {
+	if p := CatchPanic(func() { err = work() }); p != nil {
 		return p
 	}
 	return err
 }
 
-// Get is Call for work with a result.
-func Get[T any](work func() (T, error)) (result T, err error) {
-	if p := Run(func() { result, err = work() }); p != nil {
+// PanicToErrorWithResult is like PanicToError, for work that also returns a result.
+func PanicToErrorWithResult[T any](work func() (T, error)) (result T, err error) {
+	if p := CatchPanic(func() { result, err = work() }); p != nil {
 		return result, p
 	}
 	return result, err
 }
 
-// Contain is Run for a caller that goes on in the same way after a panic.
-func Contain(work func()) { _ = Run(work) }
+// LogPanicAndContinue runs work on the caller's goroutine, and only logs and counts a panic. It is for a caller that continues in the same
+// way whether or not work has panicked.
+func LogPanicAndContinue(work func()) { _ = CatchPanic(work) }
 
-// Locked runs work with a lock held, which a panic does not leave locked.
-func Locked(mu *sync.Mutex, work func()) {
+// WithLock runs work with mu held, and unlocks mu even if work panics.
+func WithLock(mu *sync.Mutex, work func()) {
 	mu.Lock()
 	defer mu.Unlock()
 	work()
 }
 
-// Loop runs work on a new goroutine until it returns. After a panic it runs work again, with a Backoff, unless done is closed.
-// done may be nil.
-func Loop(done <-chan struct{}, work func()) {
-	go Repeat(done, work)
+// GoRestartOnPanic runs work on a new goroutine until work returns. After a panic it waits as RestartBackoff prescribes and runs work
+// again, unless the channel done is closed. That channel may be nil.
+func GoRestartOnPanic(done <-chan struct{}, work func()) {
+	go RunRestartOnPanic(done, work)
 }
 
-// Repeat is Loop on the caller's goroutine.
-func Repeat(done <-chan struct{}, work func()) {
-	var backoff Backoff
-	for Run(work) != nil {
+// RunRestartOnPanic is like GoRestartOnPanic, but runs on the caller's goroutine.
+func RunRestartOnPanic(done <-chan struct{}, work func()) {
+	var backoff RestartBackoff
+	for CatchPanic(work) != nil {
 		select {
 		case <-done:
 			return
-		case <-time.After(backoff.Next(time.Now())):
+		case <-time.After(backoff.NextDelay(time.Now())):
 		}
 	}
 }
 
-// Group is a sync.WaitGroup whose goroutines belong to the one that waits. Use it for work that ends by itself, because a panic is
-// passed on only when all have ended. The zero value is ready.
+// Group is a sync.WaitGroup that passes a panic of its goroutines to the caller of Wait. Use it only for work that ends by itself, because
+// a panic is passed on only when all the goroutines have ended. The zero value is ready to use.
 type Group struct {
-	running sync.WaitGroup
-	first   atomic.Pointer[Panic]
+	running    sync.WaitGroup
+	firstPanic atomic.Pointer[Panic]
 }
 
 // Go runs work on a new goroutine.
 func (g *Group) Go(work func()) {
-	g.running.Go(func() { g.first.CompareAndSwap(nil, Run(work)) })
+	g.running.Go(func() { g.firstPanic.CompareAndSwap(nil, CatchPanic(work)) })
 }
 
-// Wait blocks until all goroutines have ended. If one has panicked, Wait panics in its place, so that nobody uses half a result.
+// Wait blocks until all goroutines have ended. If any of them has panicked, Wait panics too, so that the caller cannot use a partial
+// result.
 func (g *Group) Wait() {
 	g.running.Wait()
-	if p := g.first.Swap(nil); p != nil {
+	if p := g.firstPanic.Swap(nil); p != nil {
 		panic(p)
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"fencepost/internal/seldom"
+	"fencepost/internal/loglimit"
 )
 
 // Panic is a panic that has been caught, logged and counted. To pass it on, panic with it; it is not counted again.
@@ -30,46 +30,48 @@ func (p *Panic) Unwrap() error {
 	return err
 }
 
-// The record of panics belongs to the process, as the crash would that it replaces.
+// The log and the counts of panics are global to the process, like the crash that an uncaught panic would cause.
 var (
-	logger   atomic.Pointer[zerolog.Logger]
-	caught   atomic.Uint64
-	restarts atomic.Uint64
+	logger       atomic.Pointer[zerolog.Logger]
+	panicCount   atomic.Uint64
+	restartCount atomic.Uint64
 
-	sitesMu sync.Mutex // guards sites; nothing is logged while it is held
-	sites   = map[string]seldom.Line{}
+	logLimitersMu sync.Mutex // guards logLimiters; nothing is logged while it is held
+	logLimiters   = map[string]loglimit.Limiter{}
 )
 
 // SetLog says where panics are logged. Until it is called, they are printed on standard error.
 func SetLog(log zerolog.Logger) { logger.Store(&log) }
 
-// Count returns the number of panics since the process started.
-func Count() uint64 { return caught.Load() }
+// PanicCount returns the number of panics since the process started.
+func PanicCount() uint64 { return panicCount.Load() }
 
-// Restarts returns the number of times that an actor or a loop was restarted after a panic.
-func Restarts() uint64 { return restarts.Load() }
+// RestartCount returns the number of times that an actor or a function under RunRestartOnPanic was restarted after a panic.
+func RestartCount() uint64 { return restartCount.Load() }
 
-// Caught logs and counts what recover has returned. It must be called by the deferred function, while the stack still exists.
-// Only the event loops need it, because they cannot afford a closure for each call. Everything else uses Run.
-func Caught(reason any) *Panic {
+// RecordPanic logs and counts a value that recover has returned. It must be called by the deferred function, while the panicking stack
+// still exists. Only the event loops need it, because they cannot afford a closure for each call. All other code uses CatchPanic or its
+// wrappers.
+func RecordPanic(reason any) *Panic {
 	if p, passedOn := reason.(*Panic); passedOn {
 		return p
 	}
 	p := &Panic{Reason: reason, Stack: debug.Stack()}
-	caught.Add(1)
-	if count, due := isDue(panicSite()); due {
+	panicCount.Add(1)
+	if count, due := shouldLogPanic(panicSite()); due {
 		p.log(count)
 	}
 	return p
 }
 
-// isDue counts each site by itself, so that a panic which repeats does not hide the stack of another.
-func isDue(site string) (count int, due bool) {
-	sitesMu.Lock()
-	defer sitesMu.Unlock()
-	line := sites[site]
-	count, due = line.Due(time.Now())
-	sites[site] = line
+// shouldLogPanic limits how often the panics at one site in the code are logged. Each site has its own limit, so that a repeating panic
+// does not hide the stack of a different panic.
+func shouldLogPanic(site string) (count int, due bool) {
+	logLimitersMu.Lock()
+	defer logLimitersMu.Unlock()
+	limiter := logLimiters[site]
+	count, due = limiter.ShouldLog(time.Now())
+	logLimiters[site] = limiter
 	return count, due
 }
 
@@ -89,7 +91,7 @@ func (p *Panic) log(count int) {
 
 func (p *Panic) print() { fmt.Fprintf(os.Stderr, "%v, stack %q\n", p, p.Stack) }
 
-// panicSite returns the first frame below the panic that is not the runtime's.
+// panicSite returns the function and line that have panicked: the first frame below the panic that does not belong to Go's runtime.
 func panicSite() string {
 	var callers [32]uintptr
 	frames := runtime.CallersFrames(callers[:runtime.Callers(0, callers[:])])

@@ -95,7 +95,7 @@ func (c *Collector) Describe(chan<- *prometheus.Desc) {}
 // Collect asks the source and sends constant metrics to ch. It blocks until
 // the source answers, at most for the timeout and a quarter of it.
 func (c *Collector) Collect(ch chan<- prometheus.Metric) {
-	guard.Contain(func() { c.collect(ch) }) // The registry calls it on a goroutine of its own.
+	guard.LogPanicAndContinue(func() { c.collect(ch) }) // The registry calls it on a goroutine of its own.
 }
 
 func (c *Collector) collect(ch chan<- prometheus.Metric) {

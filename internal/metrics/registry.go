@@ -24,14 +24,14 @@ func NewRegistry() *prometheus.Registry {
 	return r
 }
 
-// maxScrapes is how many requests are served at a time.
-const maxScrapes = 3
+// maxConcurrentScrapes is how many requests are served at a time.
+const maxConcurrentScrapes = 3
 
-// Handler serves what g gathers, for /metrics, as OpenMetrics if the request accepts that. Where one part fails the rest is
-// served. More than three requests at a time and one that takes longer than 10 s are answered with 503. withheld, if not nil, says
-// which families a request must not see.
+// Handler serves the metrics that g gathers, for /metrics. It uses the OpenMetrics format if the request accepts it. If some metrics cannot
+// be gathered, the others are still served. A request gets status 503 if three others are already being served, or if it takes longer than
+// 10 s. withheld, if not nil, reports whether a metric family must be hidden from a request.
 func Handler(g prometheus.Gatherer, withheld func(r *http.Request, family string) bool) http.Handler {
-	scrapes := make(chan struct{}, maxScrapes)
+	scrapes := make(chan struct{}, maxConcurrentScrapes)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		select {
 		case scrapes <- struct{}{}:
@@ -44,12 +44,17 @@ func Handler(g prometheus.Gatherer, withheld func(r *http.Request, family string
 		allowed := prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
 			all, err := g.Gather()
 			return slices.DeleteFunc(all, func(f *dto.MetricFamily) bool {
-				return open && slices.Contains(NotInOpenMetrics, f.GetName()) || withheld != nil && withheld(r, f.GetName())
+				return open && slices.Contains(OmittedFromOpenMetrics, f.GetName()) || withheld != nil && withheld(r, f.GetName())
 			}), err
 		})
-		promhttp.HandlerFor(allowed, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError, EnableOpenMetrics: true, Timeout: 10 * time.Second}).ServeHTTP(w, r)
+		promhttp.HandlerFor(allowed, promhttp.HandlerOpts{
+			ErrorHandling:     promhttp.ContinueOnError,
+			EnableOpenMetrics: true,
+			Timeout:           10 * time.Second,
+		}).ServeHTTP(w, r)
 	})
 }
 
-// NotInOpenMetrics are gauges that have a counter's name in OpenMetrics, which drops the _total. Strict parsers would refuse the scrape.
-var NotInOpenMetrics = []string{"go_memstats_alloc_bytes", Prefix + "pool_cancels"}
+// OmittedFromOpenMetrics lists the gauges whose names would clash with a counter's in OpenMetrics, which drops the suffix _total from a
+// counter's name. Strict parsers would refuse a scrape that had both.
+var OmittedFromOpenMetrics = []string{"go_memstats_alloc_bytes", Prefix + "pool_cancels"}

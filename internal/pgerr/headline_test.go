@@ -10,7 +10,7 @@ import (
 	"fencepost/actors/admin"
 	"fencepost/actors/admin/ask"
 	"fencepost/actors/admin/diagnosis"
-	"fencepost/actors/admin/survey"
+	"fencepost/actors/admin/introspect"
 	"fencepost/cluster/readiness"
 	"fencepost/internal/config"
 	"fencepost/internal/logfaults"
@@ -21,22 +21,22 @@ import (
 
 // quietProcess has nothing to report but the errors that it has sent.
 type quietProcess struct {
-	admin.Operations
+	admin.ProcessControl
 	log senterrors.Log
 }
 
-func (p *quietProcess) RefusedFiles() []config.Refusal { return nil }
-func (p *quietProcess) SentErrors() senterrors.Recent  { return p.log.Recent() }
-func (*quietProcess) Config() *config.Config           { return &config.Config{} }
-func (*quietProcess) ListenAddresses() []string        { return nil }
-func (*quietProcess) Shards() []ask.ShardRef           { return nil }
-func (*quietProcess) Lanes() []*actor.PID              { return nil }
-func (*quietProcess) Sessions() []*actor.PID           { return nil }
-func (*quietProcess) Fleet() *actor.PID                { return nil }
-func (*quietProcess) System() *actor.ActorSystem       { return nil }
-func (*quietProcess) Delays() []standstill.Delay       { return nil }
-func (*quietProcess) Draining() bool                   { return false }
-func (*quietProcess) Readiness() readiness.Verdict     { return readiness.Verdict{} }
+func (p *quietProcess) RejectedConfigFiles() []config.ReloadFailure { return nil }
+func (p *quietProcess) SentErrors() senterrors.Recent               { return p.log.Recent() }
+func (*quietProcess) Config() *config.Config                        { return &config.Config{} }
+func (*quietProcess) ListenAddresses() []string                     { return nil }
+func (*quietProcess) Shards() []ask.ShardRef                        { return nil }
+func (*quietProcess) Lanes() []*actor.PID                           { return nil }
+func (*quietProcess) Sessions() []*actor.PID                        { return nil }
+func (*quietProcess) Fleet() *actor.PID                             { return nil }
+func (*quietProcess) System() *actor.ActorSystem                    { return nil }
+func (*quietProcess) Delays() []standstill.SchedulingDelay          { return nil }
+func (*quietProcess) Draining() bool                                { return false }
+func (*quietProcess) Readiness() readiness.RedirectDecision         { return readiness.RedirectDecision{} }
 
 // A stream of any of our errors becomes the headline, before and after the login, and also with PgBouncer's codes.
 // TestTableIsComplete keeps a new error from being left out here, and the rule "noted errors" in test/arch from being sent unnoted.
@@ -49,7 +49,7 @@ func TestEveryErrorChangesTheHeadline(t *testing.T) {
 				for range 10 {
 					p.log.Add(to, sent)
 				}
-				findings := diagnosis.Diagnose(survey.Take(t.Context(), p)).Findings
+				findings := diagnosis.Diagnose(introspect.TakeSnapshot(t.Context(), p)).Findings
 				if name == "Canceled" { // The client has asked for it.
 					if len(findings) > 0 {
 						t.Errorf("a cancel is reported: %s", findings[0].Headline)
@@ -71,10 +71,10 @@ func TestEveryErrorChangesTheHeadline(t *testing.T) {
 	}
 }
 
-func (*quietProcess) Pauses() []survey.Pause { return nil }
+func (*quietProcess) Pauses() []introspect.ActivePause { return nil }
 
-func (*quietProcess) LoginTrials() *survey.LoginTrials { return nil }
+func (*quietProcess) FleetLoginTester() *introspect.FleetLoginTester { return nil }
 
-func (*quietProcess) Faults() []logfaults.Fault { return nil }
+func (*quietProcess) RecentLoggedFaults() []logfaults.Fault { return nil }
 
 func (*quietProcess) DrainBegan() (time.Time, time.Duration) { return time.Time{}, 0 }

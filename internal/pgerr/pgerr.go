@@ -56,7 +56,7 @@ type Error struct {
 	// Routine is the function of PostgreSQL that reports the same error, where drivers recognise it by that, or RoutineFailover; may be empty.
 	Routine string
 	// Origin is for the status page, and is never sent; may be empty.
-	Origin Origin
+	Origin OriginConnection
 
 	// cause is for logs and errors.Is; it is never sent.
 	cause error
@@ -67,7 +67,7 @@ type Error struct {
 	native  *Error // see Native
 
 	unsupportedMethod bool // see IsUnsupportedServerMethod
-	isRequested       bool // see IsRequested
+	isRequested       bool // see IsClientCancel
 	isFromServer      bool // see FromServer
 	quotesServer      bool // Message contains a server's
 	// DetailHasNoSecret lets the findings quote the Detail of a routine error, which they otherwise leave out.

@@ -96,13 +96,13 @@ func table() []row {
 		{"StatementMode", StatementMode(), f, "0A000", "transaction blocks not allowed in statement pooling mode", false},
 		{"StatementPins", StatementPins(), e, "0A000", "a statement that needs a server connection of its own is refused for this database", false},
 		{"TooLateForPrimary", TooLateForPrimary(), e, "0A000", "the statement needs the primary, but its READ ONLY transaction has already run on a standby", false},
-		{"NotOnStandby", NotOnStandby(), e, "0A000", "sequences, advisory locks, exported snapshots and session state are not available in a READ ONLY transaction that runs on a standby", false},
-		{"BehindReadOnlyBlock", BehindReadOnlyBlock(), e, "0A000", "a request cannot continue after the end of a READ ONLY transaction that runs on a standby", false},
-		{"ReadNotConfirmed", ReadNotConfirmed(), e, "40001", "could not confirm that the primary shows the commits which this read has seen on a standby", false},
+		{"UnsupportedOnStandby", UnsupportedOnStandby(), e, "0A000", "sequences, advisory locks, exported snapshots and session state are not available in a READ ONLY transaction that runs on a standby", false},
+		{"StatementAfterStandbyTxn", StatementAfterStandbyTxn(), e, "0A000", "a request cannot continue after the end of a READ ONLY transaction that runs on a standby", false},
+		{"StandbyReadUnconfirmed", StandbyReadUnconfirmed(), e, "40001", "could not confirm that the primary shows the commits which this read has seen on a standby", false},
 		{"ConflictWithRecovery", ConflictWithRecovery(), e, "40001", "the read was ended on its standby, by a conflict with recovery or the loss of the primary", false},
 		{"PinnedToStandby", PinnedToStandby("advisory lock"), f, "0A000", "a read has left session state on a standby, where the session cannot stay", false},
-		{"NotRestored", NotRestored(&Error{Code: "42501", Message: "no"}, "r"), f, "42501", "cannot restore the session's role and settings on a server connection: no", false},
-		{"RoleReplaced", RoleReplaced(), f, "28000", "the role that this session began with was renamed or dropped, and another role has its name", false},
+		{"SessionNotRestored", SessionNotRestored(&Error{Code: "42501", Message: "no"}, "r"), f, "42501", "cannot restore the session's role and settings on a server connection: no", false},
+		{"RoleDroppedAndRecreated", RoleDroppedAndRecreated(), f, "28000", "the role that this session began with was renamed or dropped, and another role has its name", false},
 		{"PinRefused", PinRefused("listen"), f, "0A000", "session state that needs a server connection of its own is refused for this database", false},
 		{"DuplicateStatement", DuplicateStatement("x"), e, "42P05", `prepared statement "x" already exists`, true},
 		{"StatementNotKept", StatementNotKept("x"), e, "26000", `prepared statement "x" does not exist`, false},
@@ -111,22 +111,22 @@ func table() []row {
 		{"StatementTooLong", StatementTooLong(10), f, "54000", "a named statement must not be longer than 10 bytes", false},
 		{"ResultTypeChanged", ResultTypeChanged(), e, "0A000", "cached plan must not change result type", true},
 		{"NotificationsMissed", NotificationsMissed(errors.New("x")), f, "57P01", "terminating connection: notifications may have been missed", false},
-		{"NoRoomToListen", NoRoomToListen("x"), f, "53300", "no server connection is left for LISTEN", false},
-		{"ListenFailedAfterCommit", ListenFailedAfterCommit(NoRoomToListen("x")), f, "55000",
+		{"NoConnectionForListen", NoConnectionForListen("x"), f, "53300", "no server connection is left for LISTEN", false},
+		{"ListenFailedAfterCommit", ListenFailedAfterCommit(NoConnectionForListen("x")), f, "55000",
 			"LISTEN failed after its transaction had committed: no server connection is left for LISTEN", false},
-		{"NotificationsUnread", NotificationsUnread(10), f, "54000", "terminating connection: too many notifications wait for the client", false},
+		{"NotificationBacklogFull", NotificationBacklogFull(10), f, "54000", "terminating connection: too many notifications wait for the client", false},
 		{"NotificationUntranslatable", NotificationUntranslatable(errors.New("x")), f, "22P05", "terminating connection: a notification or its channel cannot be converted", false},
 		{"NumbersNotKept", NumbersNotKept(), e, "55000", "currval and lastval are not defined on this shared server connection", false},
 		{"ResetInFunction", ResetInFunction("role"), "WARNING", "01000", `a function or DO block may reset "role" to the server's default`, false},
-		{"SequenceOfStandby", SequenceOfStandby(), "WARNING", "01000", "the statement may have read a sequence on a standby, where its value can be too high", false},
-		{"DefaultOfStandby", DefaultOfStandby(), "WARNING", "01000", "the statement may have read a custom setting whose default on this standby is not the primary's", false},
+		{"StandbySequenceWarning", StandbySequenceWarning(), "WARNING", "01000", "the statement may have read a sequence on a standby, where its value can be too high", false},
+		{"StandbyCustomSettingWarning", StandbyCustomSettingWarning(), "WARNING", "01000", "the statement may have read a custom setting whose default on this standby is not the primary's", false},
 		{"StatementsUncertain", StatementsUncertain(), f, "0A000", "named statements cannot be used after a COPY that was interrupted by other messages", false},
 		{"Shutdown", Shutdown(), f, "57P01", "server shutting down", false},
 		{"PrimaryElsewhere", PrimaryElsewhere("main", "b"), f, "57P03", `this pooler has lost the primary of shard "main"`, false},
 		{"ShutdownLogin", ShutdownLogin(), f, "57P03", "pooler is shutting down", false},
 		{"PlannedWork", PlannedWork(), f, "57P01", "terminating connection for a planned switchover or pause", false},
 		{"ReconnectOrdered", ReconnectOrdered(), f, "57P01", "terminating connection: an administrator asks clients to reconnect", false},
-		{"Terminated", Terminated(), f, "57P01", "terminating connection due to administrator command", false},
+		{"TerminatedByOtherClient", TerminatedByOtherClient(), f, "57P01", "terminating connection due to administrator command", false},
 		{"SignalDenied", SignalDenied(1), e, "42501", "permission denied to cancel or terminate a client of Fencepost", false},
 		{"SignalAmbiguous", SignalAmbiguous(1), e, "55000", "several clients of Fencepost have this process ID", false},
 		{"SignalUnconfirmed", SignalUnconfirmed(1), e, "55000", "could not confirm that the client was cancelled or terminated", false},
@@ -156,7 +156,7 @@ func table() []row {
 		{"ConsoleSyntax", ConsoleSyntax("no"), e, "08P01", "invalid command 'no', use SHOW HELP;", true},
 		{"ConsoleDenied", ConsoleDenied(), e, "08P01", "admin access needed", false},
 		{"ReloadFailed", ReloadFailed("a: b"), e, "F0000", "RELOAD failed, see logs for additional details", false},
-		{"Ailment", Ailment([]byte("53100"), []byte("No space left on device")), e, "53100", "No space left on device", false},
+		{"AsServerFault", AsServerFault([]byte("53100"), []byte("No space left on device")), e, "53100", "No space left on device", false},
 		{"FromServer", FromServer("FATAL", "3D000", "gone", "", ""), f, "3D000", "gone", true},
 		{"As", As(NoUser()), f, "28000", "no username supplied", false},
 	}
@@ -348,7 +348,7 @@ func TestDispositionString(t *testing.T) {
 func TestNoHintAllowsARetryInAnAbortedTransaction(t *testing.T) {
 	for _, r := range table() {
 		mayEndAWait := r.severity == SeverityError
-		if hint := r.err.InTransaction().Hint; mayEndAWait && strings.Contains(hint, "safe to retry") {
+		if hint := r.err.WithAbortedTxnHint().Hint; mayEndAWait && strings.Contains(hint, "safe to retry") {
 			t.Errorf("%s: %s", r.constructor, hint)
 		}
 	}

@@ -7,17 +7,17 @@ import (
 
 // Loss is what is known of a client at the moment when it loses its server connection.
 type Loss struct {
-	Kind        Kind // of the unanswered request; Opaque if Forwarded or TooLong
-	Status      byte // of the last ReadyForQuery
-	Uncommitted bool // the relay saw that nothing unanswered can commit the open block
-	Forwarded   bool // the client has a part of the answer
-	TooLong     bool // the request was not kept
-	Stateful    bool // the session may have had state on that connection alone
-	Ending      bool // the session was to end anyway
-	Disabled    bool // failover_enabled is off
+	Kind        RequestKind // of the unanswered request; KindUnknown if Forwarded or TooLong
+	Status      byte        // of the last ReadyForQuery
+	Uncommitted bool        // the relay saw that nothing unanswered can commit the open block
+	Forwarded   bool        // the client has a part of the answer
+	TooLong     bool        // the request was not kept
+	Stateful    bool        // the session may have had state on that connection alone
+	Ending      bool        // the session was to end anyway
+	Disabled    bool        // failover_enabled is off
 	Cancelled   bool
 	Again       bool // the request was a replay already
-	// ReliesOnBegin is that of the Request.
+	// ReliesOnBegin is that of the RequestSummary.
 	ReliesOnBegin bool
 	// Unsent: no byte of the request has left for the server.
 	Unsent bool
@@ -98,7 +98,7 @@ type Decision struct {
 // Decide has the same result for every way in which a server can end, apart from TimedOutInPool and CrashedServer.
 func Decide(l Loss) Decision {
 	if l.ReliesOnBegin && l.Cancelled { // The cancel may have hit the BEGIN.
-		l.Kind = Opaque
+		l.Kind = KindUnknown
 	}
 	o := l.outcome()
 	switch {
@@ -120,9 +120,9 @@ func Decide(l Loss) Decision {
 		return Decision{FailBlock, o, CrashedServer}
 	case o == RolledBack:
 		return Decision{FailBlock, o, InTransaction}
-	case l.Kind == Opaque: // the client may believe that a block is open: no status byte is safe
+	case l.Kind == KindUnknown: // the client may believe that a block is open: no status byte is safe
 		return Decision{End, o, Unreadable}
-	case l.Kind == Write || l.Status != wire.TxIdle:
+	case l.Kind == KindWrite || l.Status != wire.TxIdle:
 		return Decision{FailStatement, o, MayWrite}
 	case l.Cancelled:
 		return Decision{FailStatement, o, Cancelled}
@@ -130,7 +130,7 @@ func Decide(l Loss) Decision {
 		return Decision{FailStatement, o, CrashedServer}
 	case l.Again:
 		return Decision{FailStatement, o, LostAgain}
-	case l.Kind == Select:
+	case l.Kind == KindSelect:
 		return Decision{Prove, o, ""}
 	}
 	return Decision{Resend, o, ""}
@@ -144,18 +144,18 @@ func (l Loss) canBeResent() bool {
 
 func (l Loss) outcome() Outcome {
 	inBlock := l.Status != wire.TxIdle
-	commits := l.Kind == Opaque && !l.Uncommitted || l.Kind == Commit && l.Status == wire.TxOpen
+	commits := l.Kind == KindUnknown && !l.Uncommitted || l.Kind == KindCommit && l.Status == wire.TxOpen
 	hasNotRun := l.Unsent || l.NothingRan
 	switch {
-	case l.TimedOutInPool && l.Kind != Idle:
+	case l.TimedOutInPool && l.Kind != KindNoRequest:
 		return NoEffect
-	case inBlock && (!commits || hasNotRun), l.Kind == Opens:
+	case inBlock && (!commits || hasNotRun), l.Kind == KindBeginAndMore:
 		return RolledBack
-	case l.Kind == Idle:
+	case l.Kind == KindNoRequest:
 		return NoWork
 	case hasNotRun:
 		return NoEffect
-	case inBlock, l.Kind == Write, l.Kind == Opaque, l.Kind == Select: // also on a standby: it may be promoted before it runs the request
+	case inBlock, l.Kind == KindWrite, l.Kind == KindUnknown, l.Kind == KindSelect: // also on a standby: it may be promoted before it runs the request
 		return Unknown
 	}
 	return NoEffect

@@ -1,14 +1,14 @@
 // Package replay decides what becomes of a client whose server connection is lost or superseded. It is pure. Decision record 0023
 // has the reasons; testdata/matrix.txt has every case.
 //
-// A Journal keeps the client's present request in its lease. After a loss, Client.Classify reads that request and Decide picks an action:
+// A Journal keeps the client's present request in its lease. After a loss, Classifier.Classify reads that request and Decide picks an action:
 //
 //	               +-- Move ----------> idle: the next request gets another backend
 //	               +-- Resend --------> waiting --Granted--> active
 //	active --loss--+-- Prove ---------> waiting --Granted--> proving --> guarded --> closing --> idle
 //	               +-- FailStatement -> skipping --> idle
 //	               +-- FailBlock -----> doomed --ROLLBACK--> idle
-//	               +-- End                |  next request, with a History
+//	               +-- End                |  next request, with a TransactionHistory
 //	                                      +--> waiting --Granted--> proving --> repeating --> active
 //
 //	waiting    the request is back in the client's stash; lane.Spoiled keeps the checkout's turn

@@ -26,9 +26,9 @@ var (
 		"SET LOCAL debug_print_parse=off;SET LOCAL debug_print_plan=off;" +
 		"SET LOCAL client_min_messages=log;SET LOCAL debug_pretty_print=off;SET LOCAL debug_print_rewritten=on"
 	// LookUp begins each question to the catalogue. The client's search_path has no say in it.
-	LookUp = beginProof + ownsql.CatalogOnly + ";"
+	LookUp = beginProof + ownsql.SetSafeSearchPath + ";"
 
-	beginProof = Guard + ";" + ownsql.ReadCommitted + ";" + ownsql.Limits
+	beginProof = Guard + ";" + ownsql.SetReadCommitted + ";" + ownsql.DisableTimeouts
 )
 
 //go:embed catalogue.sql
@@ -43,7 +43,7 @@ const (
 // about every function, operator, relation and type in their trees, and about those that these lead to. Anything unknown counts
 // against the replay.
 type Proof struct {
-	// Texts are the statements, as Request.Text has them.
+	// Texts are the statements, as RequestSummary.LastStatementText has them.
 	Texts [][]byte
 	// Functions are trusted, by schema.name.
 	Functions []string
@@ -155,7 +155,7 @@ func (p *Proof) row(kind, value string) {
 	case "harmless", "opaque":
 		p.function(value, kind == "harmless")
 	case "volatile built-in":
-		p.function(value, catalog.CannotWrite(strings.TrimPrefix(value, "pg_catalog.")))
+		p.function(value, catalog.IsReadOnlyBuiltin(strings.TrimPrefix(value, "pg_catalog.")))
 	case "isolation":
 		if p.Block && value != "read committed" {
 			p.against = "isolation level " + value

@@ -42,9 +42,9 @@ func row(t *testing.T, line string) string {
 		Cancelled: w.Has("cancelled"), Again: w.Has("replayed"), Uncommitted: w.Has("no-commit-sent")}
 	w.Done()
 	if len(p) == 0 {
-		l.Kind = Idle
+		l.Kind = KindNoRequest
 	} else if !l.Forwarded && !l.TooLong {
-		r := Client{Reader: request.NewReader(maphash.MakeSeed())}.Classify(p, len(p), l.Status != wire.TxIdle)
+		r := Classifier{Reader: request.NewReader(maphash.MakeSeed())}.Classify(p, len(p), l.Status != wire.TxIdle)
 		l.Kind, l.ReliesOnBegin = r.Kind, r.ReliesOnBegin
 	}
 	d := Decide(l)
@@ -74,8 +74,8 @@ func TestMatrix(t *testing.T) {
 
 func TestJournalAllocatesNothing(t *testing.T) {
 	var j Journal
-	p, sent := Policy{MaxBytes: 100, Transactions: true}, encode("SELECT 1")
-	if n := testing.AllocsPerRun(100, func() { j.Reset(); j.Begin(&p, false, false); j.Sent(sent); j.Answered(beginAnswer) }); n != 0 {
+	p, sent := FailoverPolicy{MaxBytes: 100, Transactions: true}, encode("SELECT 1")
+	if n := testing.AllocsPerRun(100, func() { j.Reset(); j.BeginRequest(&p, false, false); j.RecordSent(sent); j.RecordAnswers(beginAnswer) }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
 }
@@ -85,11 +85,11 @@ func TestAnsweredClosesAreNotReplayed(t *testing.T) {
 	closeStatement, _ := (&pgproto3.Close{ObjectType: 'S', Name: "old"}).Encode(nil)
 	read := encode("SELECT 1")
 	var j Journal
-	j.Begin(&Policy{MaxBytes: 100}, false, false)
-	j.Sent(slices.Concat(closeStatement, encode("Sync"), read))
+	j.BeginRequest(&FailoverPolicy{MaxBytes: 100}, false, false)
+	j.RecordSent(slices.Concat(closeStatement, encode("Sync"), read))
 
-	j.Answered(conversation.Split(nil, wire.AppendReadyForQuery(withoutBody(wire.MsgCloseComplete), wire.TxIdle)))
-	if left, _ := j.Request(); !slices.Equal(left, read) || j.AnswerHasBegun() {
+	j.RecordAnswers(conversation.SplitMessages(nil, wire.AppendReadyForQuery(emptyMessage(wire.MsgCloseComplete), wire.TxIdle)))
+	if left, _ := j.CurrentRequest(); !slices.Equal(left, read) || j.AnswerHasBegun() {
 		t.Errorf("a replay would send %q; the answer has begun: %t", left, j.AnswerHasBegun())
 	}
 }
@@ -98,7 +98,7 @@ func TestAnsweredClosesAreNotReplayed(t *testing.T) {
 func TestProofNeedsItsTree(t *testing.T) {
 	p := Proof{Texts: [][]byte{[]byte("SELECT f()\x00\x00\x00")}}
 	p.Start()
-	if _, against := p.Step(append(wire.AppendReadyForQuery(nil, wire.TxOpen), withoutBody(wire.MsgParseComplete)...)); against == "" {
+	if _, against := p.Step(append(wire.AppendReadyForQuery(nil, wire.TxOpen), emptyMessage(wire.MsgParseComplete)...)); against == "" {
 		t.Error("proved")
 	}
 }

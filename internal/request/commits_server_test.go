@@ -46,14 +46,14 @@ func TestNoCommitIsOverlooked(t *testing.T) {
 			t.Fatalf("the block has status %c", e.Status())
 		}
 		commits, inBlock, ran = false, true, false
-		var u request.CommitWatch
+		var u request.CommitTracker
 		var sent []string
 		for range 1 + r.IntN(4) {
 			for _, m := range inBlockSends(r) {
 				sent = append(sent, fmt.Sprintf("%T %v", m, m))
 				encoded, _ := m.Encode(nil)
-				message, _ := request.First(encoded)
-				u.Sent(message, sqltext.Read(message.Text(), nil).Block)
+				message, _ := request.FirstMessage(encoded)
+				u.NoteSent(message, sqltext.Analyze(message.SQLText(), nil).TxnEffect)
 				e.Handle(m)
 				if commits && !u.MayCommit() {
 					t.Fatalf("seed %d: a server commits\n%s", seed, strings.Join(sent, "\n"))

@@ -23,7 +23,7 @@ func encode(all ...pgproto3.FrontendMessage) (p []byte) {
 }
 
 func message(m pgproto3.FrontendMessage) Message {
-	first, _ := First(encode(m))
+	first, _ := FirstMessage(encode(m))
 	return first
 }
 
@@ -51,10 +51,12 @@ func (e earlier) AppendText(dst, name []byte) []byte {
 	return append(dst, e[string(name)]+"\x00\x00\x00"...)
 }
 
-func (e earlier) Facts(name []byte) sqltext.Facts { return sqltext.Read(e.AppendText(nil, name), nil) }
+func (e earlier) Facts(name []byte) sqltext.Facts {
+	return sqltext.Analyze(e.AppendText(nil, name), nil)
+}
 
-func (e earlier) Reach(c *catalog.Catalog, name []byte) (catalog.Reach, bool) {
-	return ReachOf(c, e.AppendText(nil, name)), true
+func (e earlier) SideEffects(c *catalog.Catalog, name []byte) (catalog.SideEffects, bool) {
+	return IndirectEffectsOf(c, e.AppendText(nil, name)), true
 }
 
 func TestEachBindFindsItsStatement(t *testing.T) {
@@ -100,7 +102,7 @@ func TestReadsSequences(t *testing.T) {
 		"bound after the Flush": {messages{&pgproto3.Flush{}}, true},
 	} {
 		request := NewReader(maphash.MakeSeed()).Read(encode(slices.Concat(parses, c.rest)...), nil, nil)
-		if got := request.ReadsSequences(nil); got != c.want {
+		if got := request.MayCallCurrval(nil); got != c.want {
 			t.Errorf("%s: %t", name, got)
 		}
 	}
@@ -120,7 +122,7 @@ func TestPartialBindReadsSequences(t *testing.T) {
 	} {
 		longBind := encode(&pgproto3.Bind{PreparedStatement: c.statement, Parameters: [][]byte{make([]byte, 1000)}})
 		request := NewReader(maphash.MakeSeed()).Read(slices.Concat(encode(c.parses...), longBind[:100]), prepared, nil)
-		if got := request.ReadsSequences(nil); got != c.want {
+		if got := request.MayCallCurrval(nil); got != c.want {
 			t.Errorf("%s: %t", name, got)
 		}
 	}
@@ -129,7 +131,7 @@ func TestPartialBindReadsSequences(t *testing.T) {
 func TestKindIsOpaqueUnlessCertain(t *testing.T) {
 	read := messages{parse("", "SELECT 1"), bind("", ""), execute(""), sync}
 	reader := NewReader(maphash.MakeSeed())
-	if kind := reader.Read(encode(read...), nil, nil).Kind(); kind != sqltext.Select {
+	if kind := reader.Read(encode(read...), nil, nil).Kind(); kind != sqltext.KindSelect {
 		t.Errorf("a read has kind %d", kind)
 	}
 	for name, p := range map[string][]byte{
@@ -141,7 +143,7 @@ func TestKindIsOpaqueUnlessCertain(t *testing.T) {
 		"a COMMIT never run":     encode(parse("", "COMMIT"), bind("", ""), sync),
 		"a FunctionCall":         encode(&pgproto3.FunctionCall{Function: 1}),
 	} {
-		if kind := reader.Read(p, earlier{}, nil).Kind(); kind != sqltext.Opaque {
+		if kind := reader.Read(p, earlier{}, nil).Kind(); kind != sqltext.KindUnknown {
 			t.Errorf("%s has kind %d", name, kind)
 		}
 	}
@@ -150,21 +152,21 @@ func TestKindIsOpaqueUnlessCertain(t *testing.T) {
 func TestReadAllocatesNothing(t *testing.T) {
 	reader := NewReader(maphash.MakeSeed())
 	p := encode(parse("a", "SELECT 1"), parse("", "UPDATE t SET n = 1"), bind("", "a"), execute(""), bind("", ""), execute(""), sync)
-	if n := testing.AllocsPerRun(100, func() { reader.Read(p, nil, nil).Reach(nil) }); n != 0 {
+	if n := testing.AllocsPerRun(100, func() { reader.Read(p, nil, nil).IndirectSideEffects(nil) }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
 }
 
 // A reader lives as long as its event loop, so it must not keep the memory of one client's huge statement.
 func TestOnlyShortTextsKeepTheirMemory(t *testing.T) {
-	var prepared Prepared = earlier{"short": "SELECT 1", "huge": strings.Repeat(" ", 2*maxSpareText)}
+	var prepared PreparedStatements = earlier{"short": "SELECT 1", "huge": strings.Repeat(" ", 2*maxRetainedTextBytes)}
 	reader := NewReader(maphash.MakeSeed())
 	short := []byte("short")
 	if n := testing.AllocsPerRun(100, func() { reader.PreparedText(prepared, short) }); n != 0 {
 		t.Errorf("%v allocations for a short text", n)
 	}
 	reader.PreparedText(prepared, []byte("huge"))
-	if kept := cap(reader.textMemory); kept > maxSpareText {
+	if kept := cap(reader.textBuffer); kept > maxRetainedTextBytes {
 		t.Errorf("%d bytes are kept", kept)
 	}
 }
@@ -172,12 +174,12 @@ func TestOnlyShortTextsKeepTheirMemory(t *testing.T) {
 func TestRenamedBind(t *testing.T) {
 	original := &pgproto3.Bind{DestinationPortal: "p", PreparedStatement: "old", Parameters: [][]byte{nil, []byte("two")}}
 	whole := encode(original)
-	m, _ := First(whole)
-	parts, _ := m.Bind()
+	m, _ := FirstMessage(whole)
+	parts, _ := m.AsBind()
 	if parts.Parameter(1) != nil || string(parts.Parameter(2)) != "two" || parts.Parameter(3) != nil {
 		t.Errorf("the parameters are %q, %q and %q", parts.Parameter(1), parts.Parameter(2), parts.Parameter(3))
 	}
-	head, replaced := parts.AppendRenamed(nil, m, "a longer name")
+	head, replaced := parts.AppendWithStatementName(nil, m, "a longer name")
 	original.PreparedStatement = "a longer name"
 	if got, want := slices.Concat(head, whole[replaced:]), encode(original); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
@@ -193,15 +195,15 @@ func FuzzRead(f *testing.F) {
 	f.Fuzz(func(t *testing.T, p []byte) {
 		request := reader.Read(p, earlier{"a": "SELECT 1"}, nil)
 		request.Kind()
-		request.Reach(nil)
-		if request.Len > len(p) || len(UpToFirstAnswer(p)) > len(p) {
+		request.IndirectSideEffects(nil)
+		if request.Len > len(p) || len(UpToFirstFlushPoint(p)) > len(p) {
 			t.Errorf("a request of %d bytes in %d", request.Len, len(p))
 		}
-		reader.ReadBare(p, earlier{"a": "BEGIN"})
+		reader.ReadBareTxnControl(p, earlier{"a": "BEGIN"})
 		OnlyPrepares(p)
-		m, _ := First(p)
-		m.Object()
-		parts, _ := m.Bind()
+		m, _ := FirstMessage(p)
+		m.AsDescribeOrClose()
+		parts, _ := m.AsBind()
 		parts.Parameter(2)
 	})
 }

@@ -10,104 +10,108 @@ import (
 
 // Request is one Query, one FunctionCall, or one batch of the extended protocol up to its Sync.
 type Request struct {
-	// Len is the length in bytes, including the last message. It is 0 while that has not arrived.
+	// Len is the length in bytes, including the last message. It is 0 until the last message has arrived.
 	Len int
-	// Statements are those that the request runs, in the order of their messages. A Query counts as one, whatever its text has.
+	// Statements are the statements that the request runs, in the order of their messages. A Query counts as one, even if its text has
+	// several.
 	Statements []Statement
 
-	prepared Prepared // may be nil
+	prepared PreparedStatements // may be nil
 
-	// parses are the request's Parse messages, in order. parseByName indexes those after the first maxSearchedParses.
+	// parses are the request's Parse messages, in order. parseByName indexes the entries after the first maxSearchedParses.
 	parses      []Statement
 	parseByName map[string]int
-	// parsesBeforeFlush counts those whose answers the client asks for with a Flush. It may bind them once it has the answers.
+	// parsesBeforeFlush is the number of parses that a Flush follows. The client may bind those statements once it has the answers.
 	parsesBeforeFlush int
 
-	// closesLen is the length of the Close messages that the request begins with, as far as these cannot fail.
-	closesLen int
+	// leadingClosesLen is the length of the infallible Close messages (see isInfallibleClose) that the request begins with.
+	leadingClosesLen int
 
 	// lastPortal is the portal of the last Bind, and hasUnexecutedBind says that no Execute has followed that Bind.
 	lastPortal        []byte
 	hasUnexecutedBind bool
-	// mayRunOutOfOrder is set unless each Execute follows the Bind of its portal with no other Bind between them.
+	// mayRunOutOfOrder is set unless Binds and Executes alternate, and each Execute runs the portal of the Bind before it.
 	mayRunOutOfOrder bool
 
-	// isIrregular is set if a message is malformed, or is not one that drivers put into a request.
+	// isIrregular is set by a malformed Parse, a FunctionCall, a Query after anything but leading Close messages, and any other message
+	// that is not of the extended protocol.
 	isIrregular bool
 	// endsInsideMessage is set if the bytes that were read end with a part of a message.
 	endsInsideMessage bool
-	// partial is that message, if its header has arrived.
-	partial Message
-	// dependsOnHistory is set if the request would act differently when it is sent a second time.
-	dependsOnHistory bool
+	// partialMessage is the incomplete message at the end of the bytes that were read, if its header has arrived.
+	partialMessage Message
+	// dependsOnPreparedState is set if the request may act differently when it is sent a second time (see ParsesNamedOrReusesUnnamed).
+	dependsOnPreparedState bool
 }
 
 // Statement is SQL that a request runs, or the function of a FunctionCall.
 type Statement struct {
 	Facts sqltext.Facts
-	// Name is the statement that a Bind names.
+	// Name is the name of the prepared statement. It is empty for the unnamed statement, a Query and a FunctionCall.
 	Name []byte
-	// Text is that of the Query, or of the Parse if that is part of the same request. Otherwise it is nil.
+	// Text is the text of the Query, or of the statement's Parse if the Parse is part of the same request. Otherwise it is nil.
 	Text []byte
 
-	cached     *cachedText
+	cached     *sqlCacheEntry
 	hasTypes   bool   // the Parse declares parameter types
-	isPrepared bool   // Request.prepared knows it by its Name, if anybody does
+	isPrepared bool   // the text is to be looked up by Name in Request.prepared, which may not have it
 	function   uint32 // the OID in a FunctionCall
 }
 
 // IsComplete reports whether the request's last message has arrived.
 func (r *Request) IsComplete() bool { return r.Len > 0 }
 
-// IsRegular reports whether the request is complete and has nothing but a Query, or well-formed messages of the extended protocol.
-// Close messages may precede the Query.
-func (r *Request) IsRegular() bool { return r.IsComplete() && !r.isIrregular }
+// IsCompleteAndWellFormed reports whether the request is complete, and is either a Query or a batch of the extended protocol in which each
+// Parse is well-formed. The bodies of the other messages are not checked. Close messages may precede the Query.
+func (r *Request) IsCompleteAndWellFormed() bool { return r.IsComplete() && !r.isIrregular }
 
-// DependsOnHistory reports whether the request makes a named statement, or uses the unnamed statement of an earlier request.
-func (r *Request) DependsOnHistory() bool { return r.dependsOnHistory }
+// ParsesNamedOrReusesUnnamed reports whether the request prepares a named statement, or uses the unnamed statement of an earlier request. Such
+// a request may act differently when it is sent a second time.
+func (r *Request) ParsesNamedOrReusesUnnamed() bool { return r.dependsOnPreparedState }
 
-// RunsOrPrepares reports whether the request runs a statement that matches, or has the Parse of one.
+// RunsOrPrepares reports whether matches is true for any statement that the request runs or parses.
 func (r *Request) RunsOrPrepares(matches func(Statement) bool) bool {
 	return slices.ContainsFunc(r.Statements, matches) || slices.ContainsFunc(r.parses, matches)
 }
 
-// IsOnePlainStatement reports whether the request is complete and runs one SELECT, INSERT, UPDATE, DELETE or the like.
-func (r *Request) IsOnePlainStatement() bool {
-	return r.IsComplete() && len(r.Statements) == 1 && r.Statements[0].Facts.Is(sqltext.Plain)
+// IsOneSelectOrDML reports whether the request is complete and runs one SELECT, INSERT, UPDATE, DELETE or the like.
+func (r *Request) IsOneSelectOrDML() bool {
+	return r.IsComplete() && len(r.Statements) == 1 && r.Statements[0].Facts.Has(sqltext.SingleDML)
 }
 
-// RunsNothing reports whether the request is complete and only prepares, describes, closes or deallocates statements.
-func (r *Request) RunsNothing() bool {
-	runs := func(s Statement) bool { return s.Facts.Deallocates() == "" }
+// OnlyManagesStatements reports whether the request is complete and only prepares, describes, closes or deallocates statements. A
+// DEALLOCATE counts only if it names one statement and is alone in its text.
+func (r *Request) OnlyManagesStatements() bool {
+	runs := func(s Statement) bool { return s.Facts.DeallocatedName() == "" }
 	return r.IsComplete() && !slices.ContainsFunc(r.Statements, runs)
 }
 
-// BeginsWithRead reports whether the first statement is a SELECT, VALUES, TABLE or WITH. It may write all the same.
-func (r *Request) BeginsWithRead() bool {
-	return len(r.Statements) > 0 && r.Statements[0].Facts.Kind == sqltext.Select
+// StartsWithSelect reports whether the first statement is a SELECT, VALUES, TABLE or WITH. It may write all the same.
+func (r *Request) StartsWithSelect() bool {
+	return len(r.Statements) > 0 && r.Statements[0].Facts.Kind == sqltext.KindSelect
 }
 
 // MayOpenTransaction reports whether the statement may leave a transaction open.
 func (s *Statement) MayOpenTransaction() bool {
-	return s.Facts.Kind == sqltext.Begin || s.Facts.Kind == sqltext.Opens || s.Facts.Kind == sqltext.Opaque
+	return s.Facts.Kind == sqltext.KindBegin || s.Facts.Kind == sqltext.KindBeginAndMore || s.Facts.Kind == sqltext.KindUnknown
 }
 
-// Kind is what the statements are when taken together. It is Opaque unless it is certain which statements run and in which order.
-// For a request that is not complete it is the kind of what has arrived.
+// Kind returns the combined kind of the request's statements. It returns sqltext.KindUnknown unless it is certain which statements run and
+// in which order. For an incomplete request, it returns the kind of the messages so far, or KindUnknown if the last one is cut off.
 func (r *Request) Kind() sqltext.Kind {
 	if r.isIrregular || r.endsInsideMessage || r.mayRunOutOfOrder {
-		return sqltext.Opaque
+		return sqltext.KindUnknown
 	}
-	kind := sqltext.Empty
+	kind := sqltext.KindEmpty
 	for i := range r.Statements {
 		s := &r.Statements[i]
 		if !r.knowsText(s) {
-			return sqltext.Opaque
+			return sqltext.KindUnknown
 		}
-		kind = kind.Then(s.Facts.Kind)
+		kind = kind.FollowedBy(s.Facts.Kind)
 	}
-	if kind == sqltext.Commit && r.hasUnexecutedBind {
-		return sqltext.Opaque
+	if kind == sqltext.KindCommit && r.hasUnexecutedBind {
+		return sqltext.KindUnknown
 	}
 	return kind
 }
@@ -119,72 +123,74 @@ func (r *Request) knowsText(s *Statement) bool {
 	return s.Text != nil
 }
 
-// Reach returns what the request's statements can do through code that their texts do not show.
-func (r *Request) Reach(c *catalog.Catalog) catalog.Reach {
-	var reach catalog.Reach
+// IndirectSideEffects returns what the request's statements can do indirectly, through code such as triggers.
+func (r *Request) IndirectSideEffects(c *catalog.Catalog) catalog.SideEffects {
+	var effects catalog.SideEffects
 	for i := range r.Statements {
-		reach.Add(r.statementReach(c, &r.Statements[i]))
+		effects.Merge(r.statementSideEffects(c, &r.Statements[i]))
 	}
 	// asyncpg sends Parse and Flush, and binds the statement when it has the answer. That Bind gets the same server connection,
 	// which by then must be ready for currval() and lastval().
 	for i := range r.parses[:r.parsesBeforeFlush] {
-		reach.Does |= r.statementReach(c, &r.parses[i]).Does & catalog.ReadsSequences
+		effects.Flags |= r.statementSideEffects(c, &r.parses[i]).Flags & catalog.ReadsCurrval
 	}
-	if r.partial.Type == wire.MsgBind {
-		reach.Does |= r.reachOfPartialBind(c).Does & catalog.ReadsSequences
+	if r.partialMessage.Type == wire.MsgBind {
+		effects.Flags |= r.sideEffectsOfPartialBind(c).Flags & catalog.ReadsCurrval
 	}
-	return reach
+	return effects
 }
 
-// reachOfPartialBind is the reach of a Bind whose parameters are still arriving. Its names already say which statement it runs.
-func (r *Request) reachOfPartialBind(c *catalog.Catalog) catalog.Reach {
-	bind, hasNames := r.partial.Bind()
+// sideEffectsOfPartialBind returns the side effects of a Bind whose parameters are still arriving. The Bind's names already say which
+// statement it runs.
+func (r *Request) sideEffectsOfPartialBind(c *catalog.Catalog) catalog.SideEffects {
+	bind, hasNames := r.partialMessage.AsBind()
 	if !hasNames {
-		return catalog.Reach{}
+		return catalog.SideEffects{}
 	}
-	name := Significant(bind.Statement)
+	name := TruncateName(bind.Statement)
 	if parsed := r.lastParse(name); parsed != nil {
-		return r.statementReach(c, parsed)
+		return r.statementSideEffects(c, parsed)
 	}
-	return r.statementReach(c, &Statement{Name: name, isPrepared: r.prepared != nil})
+	return r.statementSideEffects(c, &Statement{Name: name, isPrepared: r.prepared != nil})
 }
 
-// HasUnreadText reports whether the request has SQL that is too long to wait for, or binds an unnamed statement whose text is not kept.
-// Reach may then lack something.
-func (r *Request) HasUnreadText() bool {
+// HasUnanalysedSQL reports whether the request has SQL that is too long to be analysed, or binds an unnamed statement whose text is not
+// kept. The result of IndirectSideEffects may then be incomplete.
+func (r *Request) HasUnanalysedSQL() bool {
 	for i := range r.Statements {
 		s := &r.Statements[i]
 		bindsEarlierUnnamed := s.isPrepared && len(s.Name) == 0
-		if len(s.Text) > sqltext.MaxRead || bindsEarlierUnnamed && !r.knowsText(s) {
+		if len(s.Text) > sqltext.MaxAnalyzedBytes || bindsEarlierUnnamed && !r.knowsText(s) {
 			return true
 		}
 	}
-	return r.partial.HasText() && r.partial.IsLong()
+	return r.partialMessage.HasSQL() && r.partialMessage.IsTooLongToAnalyse()
 }
 
-// ShowsNoStatementYet reports whether the request is incomplete and so far has only messages such as Describe, Close and Flush.
+// ShowsNoStatementYet reports whether the request is incomplete, and its whole messages are only such as Describe, Close and Flush. A part
+// of any message may follow them.
 func (r *Request) ShowsNoStatementYet() bool {
 	hasStatements := len(r.Statements) > 0 || len(r.parses) > 0
 	return !r.IsComplete() && !r.isIrregular && !hasStatements
 }
 
-// ReadsSequences reports whether the request may call currval() or lastval().
-func (r *Request) ReadsSequences(c *catalog.Catalog) bool {
-	return r.Reach(c).Does&catalog.ReadsSequences != 0
+// MayCallCurrval reports whether the request may call currval() or lastval().
+func (r *Request) MayCallCurrval(c *catalog.Catalog) bool {
+	return r.IndirectSideEffects(c).Flags&catalog.ReadsCurrval != 0
 }
 
-func (r *Request) statementReach(c *catalog.Catalog, s *Statement) catalog.Reach {
+func (r *Request) statementSideEffects(c *catalog.Catalog, s *Statement) catalog.SideEffects {
 	switch {
 	case s.Text != nil:
-		text := Text{cached: s.cached}
-		var reach catalog.Reach
-		text.FindReach(&reach, c, s.Text, s.hasTypes)
-		return reach
+		text := AnalysedSQL{cached: s.cached}
+		var effects catalog.SideEffects
+		text.FindSideEffects(&effects, c, s.Text, s.hasTypes)
+		return effects
 	case s.isPrepared:
-		reach, _ := r.prepared.Reach(c, s.Name)
-		return reach
+		effects, _ := r.prepared.SideEffects(c, s.Name)
+		return effects
 	case s.function != 0:
-		return c.Function(s.function)
+		return c.FastPathCallEffects(s.function)
 	}
-	return catalog.Reach{}
+	return catalog.SideEffects{}
 }

@@ -5,20 +5,20 @@ import (
 	"strings"
 )
 
-// Amazon Aurora has no WAL of its own to ask about: no timeline, no comparable LSN.
+// Amazon Aurora needs its own queries, because it has no WAL to ask about: it has no timeline and no comparable LSN.
 const (
-	// AuroraCheck tells Aurora from PostgreSQL: one row with one boolean. It fails on neither.
-	AuroraCheck = `SELECT pg_catalog.to_regprocedure('pg_catalog.aurora_replica_status()') IS NOT NULL`
+	// DetectAuroraQuery returns one row with one boolean, which is true on Aurora and false on PostgreSQL. It fails on neither.
+	DetectAuroraQuery = `SELECT pg_catalog.to_regprocedure('pg_catalog.aurora_replica_status()') IS NOT NULL`
 
-	// AuroraQuery is its identity query. The writer is the server that says so of itself in aurora_replica_status() and is not in
-	// recovery. The row for the reader asked gives the lag.
-	AuroraQuery = auroraHead + systemIDColumn + auroraTail
+	// AuroraIdentityQuery is the identity query for Aurora. A server is the writer if aurora_replica_status() on that server lists it as
+	// the writer, and it is not in recovery. A reader's lag comes from its own row in aurora_replica_status().
+	AuroraIdentityQuery = auroraHead + systemIDColumn + auroraTail
 
-	// AuroraQueryNoControl leaves the system identifier unknown.
-	AuroraQueryNoControl = auroraHead + `NULL` + auroraTail
+	// AuroraQueryWithoutSystemID is like AuroraIdentityQuery, but returns NULL for the system identifier.
+	AuroraQueryWithoutSystemID = auroraHead + `NULL` + auroraTail
 
-	// BriefQuery renews a proof of Aurora's writer without aurora_replica_status(): see Identity.Unchanged.
-	BriefQuery = `SELECT pg_catalog.pg_is_in_recovery(), pg_catalog.current_setting('default_transaction_read_only')`
+	// AuroraRecheckQuery renews a proof of Aurora's writer without aurora_replica_status(): see Identity.MatchesAuroraRecheckRow.
+	AuroraRecheckQuery = `SELECT pg_catalog.pg_is_in_recovery(), pg_catalog.current_setting('default_transaction_read_only')`
 )
 
 const (
@@ -28,20 +28,22 @@ const (
 		` SELECT 'aurora', self.in_recovery OR NOT EXISTS (SELECT FROM status WHERE server_id OPERATOR(pg_catalog.=) self.id AND session_id OPERATOR(pg_catalog.=) 'MASTER_SESSION_ID'),` +
 		readOnlyColumns + ` `
 
-	// instanceExists leaves out deleted instances. Aurora keeps their rows and stops updating them; Amazon's own drivers drop a row
-	// after 300 s, too. The writer and the instance that answers exist whatever their rows say, and the latter's may have no timestamp.
-	instanceExists = `last_update_timestamp IS NULL` +
+	// instanceExistsCondition leaves out deleted instances. Aurora keeps their rows and stops updating them. Amazon's own drivers also drop
+	// a row after 300 s. The writer and the queried instance exist whatever their rows say, and the queried instance's row may have no
+	// timestamp.
+	instanceExistsCondition = `last_update_timestamp IS NULL` +
 		` OR last_update_timestamp OPERATOR(pg_catalog.>=) (pg_catalog.now() OPERATOR(pg_catalog.-) '300 seconds'::pg_catalog.interval)` +
 		` OR session_id OPERATOR(pg_catalog.=) 'MASTER_SESSION_ID'` +
 		` OR server_id OPERATOR(pg_catalog.=) self.id`
 
-	auroraTail = `, self.id, (SELECT pg_catalog.string_agg(server_id, ' ' ORDER BY server_id) FROM status WHERE ` + instanceExists + `), NULL,` +
+	auroraTail = `, self.id, (SELECT pg_catalog.string_agg(server_id, ' ' ORDER BY server_id) FROM status WHERE ` + instanceExistsCondition + `), NULL,` +
 		` (SELECT (pg_catalog.max(replica_lag_in_msec) OPERATOR(pg_catalog.*) 1000)::bigint FROM status WHERE server_id OPERATOR(pg_catalog.=) self.id AND session_id OPERATOR(pg_catalog.<>) 'MASTER_SESSION_ID'),` +
 		` NULL, pg_catalog.pg_backend_pid(),` + startColumn + `, NULL, NULL, NULL FROM self`
 )
 
-// Unchanged reports whether the row of BriefQuery agrees with the identity of a server out of recovery.
-func (id Identity) Unchanged(row [][]byte) bool {
+// MatchesAuroraRecheckRow reports whether the result row of AuroraRecheckQuery confirms id. Both must show a server out of recovery, and
+// they must agree on whether it is read-only by default.
+func (id Identity) MatchesAuroraRecheckRow(row [][]byte) bool {
 	readOnly := "off"
 	if id.ReadOnlySource != "" {
 		readOnly = "on"
@@ -49,15 +51,17 @@ func (id Identity) Unchanged(row [][]byte) bool {
 	return !id.InRecovery && len(row) == 2 && string(row[0]) == "f" && string(row[1]) == readOnly
 }
 
-// Roster is what an instance of Aurora says of its cluster; zero for PostgreSQL. A clone has the system identifier of its origin, and
-// other instances. Members of a fleet do not tell it each other.
-type Roster struct {
-	Self string // the instance that was asked
-	All  string // the cluster's that are not deleted, with blanks between them: an Observation stays comparable
+// AuroraInstances is what an Aurora instance reports about the instances of its cluster. It is zero for PostgreSQL. A cloned cluster has
+// the same system identifier as its origin, but different instances. The members of a fleet do not share this value with each other.
+type AuroraInstances struct {
+	Self string // the name of the instance that was queried
+	// All has the names of the cluster's instances that are not deleted, separated by spaces. It is a string so that an Observation stays
+	// comparable.
+	All string
 }
 
-// Instances are those of All.
-func (r Roster) Instances() []string { return strings.Fields(r.All) }
+// Names returns the names of the cluster's instances.
+func (r AuroraInstances) Names() []string { return strings.Fields(r.All) }
 
-// Lists reports whether an instance is one of the cluster's.
-func (r Roster) Lists(instance string) bool { return slices.Contains(r.Instances(), instance) }
+// Contains reports whether the named instance belongs to the cluster.
+func (r AuroraInstances) Contains(instance string) bool { return slices.Contains(r.Names(), instance) }

@@ -11,7 +11,7 @@ import (
 // gives exactly one row that ParseIdentity reads, and writes nothing. Probes and fences use the same text.
 //
 // What they rest on was tried on PostgreSQL 12 to 18: every function here may be called by a role without any privilege,
-// unless it was revoked (see Fallback). They read no view. A role that is not a member of pg_read_all_stats
+// unless it was revoked (see FallbackQuery). They read no view. A role that is not a member of pg_read_all_stats
 // (or pg_monitor) sees only that a receiver exists, so the received timeline is unknown to it. pg_walfile_name and
 // pg_current_wal_insert_lsn fail with 55000 in recovery, on all these versions: whether the server is in recovery is
 // therefore asked once, in front of everything else (a server may be promoted while the query runs), and CASE keeps the
@@ -132,9 +132,9 @@ type Identity struct {
 	LagKnown bool
 	// NoTimelines: Aurora. Timeline and LSN are 0.
 	NoTimelines bool
-	Roster      Roster
-	Outcomes    Outcomes // only from ProbeQuery
-	BackendPID  uint32   // of the session that was asked
+	Roster      AuroraInstances
+	Outcomes    RecentCommitStatuses // only from ProbeQuery
+	BackendPID  uint32               // of the session that was asked
 	// Started is when the server's postmaster started, by its own clock: equal for two addresses of one server. Zero: not known.
 	Started time.Time
 }
@@ -154,7 +154,7 @@ type Writing struct {
 	// PrimarySenders is how many WAL senders it has, or 0 if that is not known.
 	PrimarySenders int
 	// Quorum is nil unless Synchronous is set and the query was ProbeQuery.
-	Quorum *Quorum
+	Quorum *SyncQuorum
 }
 
 // Proof is what a server said of itself on a connection in answer to an identity query. It holds for the life of the
@@ -170,8 +170,8 @@ type Proof struct {
 func (p *Proof) Observation(h Host, source Source) Observation {
 	o := p.Identity.Observation(h, source, p.Asked, p.Answered)
 	o.Dialled = p.Dialled
-	o.IsPartial = len(Omitted(p.Query)) > 0
-	if NeededForElection(p.Query) != "" || p.ReadOnlySource == hidden {
+	o.IsPartial = len(OmittedFunctions(p.Query)) > 0
+	if DeniedFunctionForElection(p.Query) != "" || p.ReadOnlySource == omittedColumnValue {
 		// Without an identifier, an answer can speak against a host but never for it.
 		o.SystemID = 0
 		o.Flushed = 0
@@ -191,7 +191,7 @@ func ParseIdentity(row [][]byte) (Identity, error) {
 		InRecovery:  p.word(colInRecovery, "f", "t"),
 		BackendPID:  uint32(p.number(colBackendPID, 10, 32, true)),
 	}
-	if p.text(colStarted, true) != hidden {
+	if p.text(colStarted, true) != omittedColumnValue {
 		id.Started = time.UnixMicro(int64(p.number(colStarted, 10, 63, true)))
 	}
 	if p.word(colReadOnly, "off", "on") {
@@ -200,7 +200,7 @@ func ParseIdentity(row [][]byte) (Identity, error) {
 	}
 	id.SystemID = p.systemID()
 	if id.NoTimelines {
-		id.Roster = Roster{p.text(colInstance, false), p.text(colInstances, false)}
+		id.Roster = AuroraInstances{p.text(colInstance, false), p.text(colInstances, false)}
 	} else {
 		p.wal(&id)
 	}

@@ -110,7 +110,7 @@ func TestParseLSN(t *testing.T) {
 
 // The queries go out as one statement in the simple protocol, where a second one would be run as well.
 func TestQueriesAreOneStatement(t *testing.T) {
-	for _, q := range []string{ProbeQuery, IdentityQuery, AuroraQuery, AuroraCheck} {
+	for _, q := range []string{ProbeQuery, IdentityQuery, AuroraIdentityQuery, DetectAuroraQuery} {
 		if strings.Contains(q, ";") || strings.Contains(q, "\x00") || len(q) > 4096 {
 			t.Errorf("%q", q)
 		}

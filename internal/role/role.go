@@ -80,10 +80,10 @@ type Observation struct {
 	Recovered uint64
 	Writing
 	// Outcomes is known only from a monitor's probe. Members do not tell it to each other.
-	Outcomes Outcomes
+	Outcomes RecentCommitStatuses
 	// NoTimelines: the server has no WAL functions (Aurora), so neither timeline nor floor mean anything.
 	NoTimelines bool
-	Roster      Roster
+	Roster      AuroraInstances
 	// Started is when the server was started, by its own clock; equal for two addresses of one server. Zero: not known.
 	Started time.Time
 	// IsPartial says that a pool's role may not call some function of the identity query. Members do not tell it to each other.
@@ -155,7 +155,7 @@ func (id Identity) Observation(h Host, source Source, asked, answered time.Time)
 	switch {
 	case id.InRecovery:
 		o.Verdict = InRecovery
-	case id.ReadOnly, source == Probe && id.ReadOnlySource == hidden: // A monitor's role should have no such default of its own.
+	case id.ReadOnly, source == Probe && id.ReadOnlySource == omittedColumnValue: // A monitor's role should have no such default of its own.
 		o.Verdict = ReadOnly
 	}
 	if !id.InRecovery {

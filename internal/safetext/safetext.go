@@ -1,6 +1,6 @@
-// Package safetext makes a text that a client or a server has chosen safe to show. Such a text must not control a terminal, begin a line
-// of its own in the log, or reverse the words around it. The log, the console and the pages apply it to all that they write.
-// The package is pure.
+// Package safetext makes text that a client or a server has chosen safe to display. Such text must not control a terminal, begin a line of
+// its own in the log, or reverse the words around it. The log, the console and the web pages pass everything that they write through this
+// package. The package is pure.
 package safetext
 
 import (
@@ -8,21 +8,22 @@ import (
 	"unicode"
 )
 
-// IsUnsafe reports whether a character acts instead of showing: C0 and C1 controls, bidirectional marks, line separators and other
-// invisible ones. The two joiners are safe, and Persian and Indic names need them.
+// IsUnsafe reports whether a character has an effect instead of being displayed. That covers C0 and C1 controls, bidirectional marks, line
+// separators and other invisible characters. The zero-width joiner and non-joiner count as safe, because Persian and Indic names need them.
 func IsUnsafe(r rune) bool { return !unicode.IsGraphic(r) && !unicode.Is(unicode.Join_Control, r) }
 
-// Line replaces each unsafe character by a space, and each byte that is not UTF-8 by U+FFFD.
-func Line(text string) string { return replaceUnsafe(text, "") }
+// SanitizeLine replaces each unsafe character by a space, and each byte that is not UTF-8 by U+FFFD.
+func SanitizeLine(text string) string { return replaceUnsafe(text, "") }
 
-// Lines is Line for a whole document, whose line feeds and tabs stay.
-func Lines(text string) string { return replaceUnsafe(text, "\n\t") }
+// SanitizeLines is like SanitizeLine, but for a whole document: it keeps line feeds and tabs.
+func SanitizeLines(text string) string { return replaceUnsafe(text, "\n\t") }
 
-// Bytes is Lines for a buffer. It returns plain ASCII as it is, without a copy.
-func Bytes(text []byte) []byte {
+// SanitizeBytes is like SanitizeLines, but for a byte slice. If text has only printable ASCII and line feeds, it is returned without a
+// copy.
+func SanitizeBytes(text []byte) []byte {
 	for _, c := range text {
 		if c > '~' || c < ' ' && c != '\n' {
-			return []byte(Lines(string(text)))
+			return []byte(SanitizeLines(string(text)))
 		}
 	}
 	return text

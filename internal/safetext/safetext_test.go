@@ -4,10 +4,10 @@ import "testing"
 
 func TestWhatIsReplaced(t *testing.T) {
 	const text = "ä\x1b\u009b\u202e\u2066\u2028\x7f\x9b表\u200c\n"
-	if got := Line(text); got != "ä      \ufffd表\u200c " {
+	if got := SanitizeLine(text); got != "ä      \ufffd表\u200c " {
 		t.Errorf("Line: %q", got)
 	}
-	if got := string(Bytes([]byte(text))); got != "ä      \ufffd表\u200c\n" {
+	if got := string(SanitizeBytes([]byte(text))); got != "ä      \ufffd表\u200c\n" {
 		t.Errorf("Bytes: %q", got)
 	}
 }

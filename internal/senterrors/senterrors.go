@@ -14,80 +14,83 @@ import (
 )
 
 const (
-	// Window is how long an error is reported.
-	Window = time.Minute
-	// Capacity is the number of failures that a Log keeps, and also the number of routine errors.
+	// RetentionWindow is how long an error is reported.
+	RetentionWindow = time.Minute
+	// Capacity is the number of failures that a Log keeps. It also bounds the routine errors, and the distinct CountKeys.
 	Capacity = 1000
-	// maxTextBytes bounds each text, because clients and servers choose them.
+	// maxTextBytes bounds each text of an Entry, because clients and servers choose those texts.
 	maxTextBytes = 400
 )
 
-// Recipient is the client that got an error. Its fields are empty as far as its login had not come.
+// Recipient is the client that got an error. A field is empty if the client's login had not got far enough to determine it.
 type Recipient struct {
 	User, Database string
 	// Shard and ServerUser are set once the client has a pool.
 	Shard, ServerUser string
 }
 
-// Entry is one error. Its texts are short, and safe to print on one line.
+// Entry is one error that was sent to a client. Its texts are short, and safe to print on one line.
 type Entry struct {
 	Recipient
-	pgerr.Origin
+	pgerr.OriginConnection
 	At time.Time
 	// Code is the SQLSTATE that the client got.
 	Code string
-	// Kind is equal for errors that differ only in names and figures.
+	// Kind groups errors: it is equal for errors that differ only in names and numbers.
 	Kind string
 	// Message may be shown to anybody who sees the names of databases and users.
 	Message string
-	// FullText has the message with its quoted values and its detail, which may contain a client's address or a setting's value.
-	// It is empty if it would add nothing.
+	// FullText is the message with what Message leaves out: the detail, or for most routine errors the quoted values. It may therefore
+	// contain a client's address or a setting's value. It is empty if it would add nothing. AddFailingStatement and AddServerFatal put the
+	// server's message here.
 	FullText string
 	// Advice says what to do. It may be empty.
 	Advice string
-	// Condition and Remedy are those of pgerr.Condition, if there is a ServerCode.
+	// Condition and Remedy come from pgerr.ConditionAndRemedy. They are set only if there is a ServerCode.
 	Condition, Remedy string
-	// MayQuoteData says that Kind, Message and Advice must not be sent to other members.
+	// MayQuoteData is set if Kind, Message and Advice may contain a client's data, and so must not be sent to other fleet members.
 	MayQuoteData bool
 }
 
-// Recent are the errors of the last Window, the oldest first. A list with Capacity entries may lack older ones.
+// Recent holds the errors of the last RetentionWindow, the oldest first. A list that has Capacity entries may lack older errors.
 type Recent struct {
 	// Failures show that Fencepost or a server could not serve a client.
 	Failures []Entry
 	// Routine errors also occur in a healthy system, for example after a mistyped password.
 	Routine []Entry
-	// Totals also count the errors that have no entry. IsPartial is set if there were too many classes to count all.
-	Totals    []Total
+	// Totals also count the errors that have no Entry. IsPartial is set if there were too many distinct CountKeys to count every error.
+	Totals    []WindowCount
 	IsPartial bool
 }
 
-// Log collects the errors of all event loops. The zero value is empty. It is safe for any goroutine.
+// Log collects the errors of all event loops. The zero value is an empty log. It is safe for concurrent use.
 type Log struct {
-	mu sync.Mutex // guards all fields; nothing blocks while it is held
+	mu sync.Mutex // guards all fields but added; nothing blocks while it is held
 	// The rings are separate so that a port scanner cannot displace the errors of an outage.
 	failures, routine ring
-	totals            totals
+	totals            windowCounters
 	refusedLogins     map[string]uint64
 	added             atomic.Uint64
 }
 
-// Add notes that a client is sent e. A nil Log drops it.
+// Add records that the error e is sent to a client. It ignores the error for a cancel that the client has requested, and does nothing on a
+// nil Log.
 func (l *Log) Add(to Recipient, e *pgerr.Error) {
-	if l == nil || e.IsRequested() {
+	if l == nil || e.IsClientCancel() {
 		return
 	}
-	isFailure := e.IsFailure(to.Shard != "")
+	isFailure := e.IsServiceFailure(to.Shard != "")
 	entry := newEntry(to, e, isFailure)
-	entry.MayQuoteData = e.Native().MayQuoteData()
+	entry.MayQuoteData = e.Native().MayContainClientData()
 	entry.setOrigin(e.Native().Origin, e.Native().Message)
 	l.count(to, entry.Kind)
 	l.add(entry, isFailure)
 }
 
-// CountFailed counts a server's error for a statement. Every one counts, because only later ones show that a statement keeps failing.
-// It returns how many the pool has had with this code in the last Window.
-func (l *Log) CountFailed(to Recipient, code string) int {
+// CountStatementError counts an error that a server has returned for a statement. Every such error is counted, because only later errors
+// show that a statement keeps failing. It returns how many errors with this code the client's pool has had in the last RetentionWindow, or
+// 0 if the error could not be counted.
+func (l *Log) CountStatementError(to Recipient, code string) int {
 	if l == nil || !pgerr.ValidCode(code) {
 		return 0
 	}
@@ -100,38 +103,38 @@ func (l *Log) count(to Recipient, kind string) int {
 	return l.totals.add(to, kind, time.Now())
 }
 
-// AddBroken notes a server's error for a statement that keeps failing. It is a routine error, because it may be the application's fault.
-// The server's words can quote the statement's values, so they are only in FullText, and lack what they have in quotes.
-func (l *Log) AddBroken(to Recipient, from pgerr.Origin, shape, message string) {
+// AddFailingStatement records a server's error for a statement that keeps failing. The error counts as routine, because it may be the
+// application's fault. The server's message can quote the statement's values, so it goes only into FullText, with its quoted parts removed.
+func (l *Log) AddFailingStatement(to Recipient, from pgerr.OriginConnection, shape, message string) {
 	if l == nil {
 		return
 	}
 	entry := newCountedEntry(to, from, "a statement keeps failing", message)
 	entry.Advice = "For the statement and the server's own words, run fencepost explain on this member. SHOW QUERIES counts the errors of each statement."
-	entry.FullText += " (in: " + short(shape) + ")"
+	entry.FullText += " (in: " + sanitizeAndTruncate(shape) + ")"
 	l.add(entry, false)
 }
 
-// AddEnded is like AddBroken, for a server's FATAL error that is passed on to the client.
-func (l *Log) AddEnded(to Recipient, from pgerr.Origin, message string) {
+// AddServerFatal is like AddFailingStatement, for a server's FATAL error that is passed on to the client.
+func (l *Log) AddServerFatal(to Recipient, from pgerr.OriginConnection, message string) {
 	if l != nil {
 		l.add(newCountedEntry(to, from, "the server ends their sessions", message), false)
 	}
 }
 
-// newCountedEntry is for an error that CountFailed has counted.
-func newCountedEntry(to Recipient, from pgerr.Origin, summary, message string) Entry {
+// newCountedEntry builds the Entry for an error that CountStatementError has already counted.
+func newCountedEntry(to Recipient, from pgerr.OriginConnection, summary, message string) Entry {
 	entry := newEntry(to, pgerr.FromServer(pgerr.SeverityError, from.ServerCode, summary, "", ""), false)
 	entry.Kind = entry.Code
-	entry.FullText = short(withoutValues(message, to))
+	entry.FullText = sanitizeAndTruncate(redactQuotedValues(message, to))
 	entry.setOrigin(from, message)
 	return entry
 }
 
-func (e *Entry) setOrigin(from pgerr.Origin, message string) {
-	e.Origin = from
-	e.Application = short(from.Application)
-	e.Condition, e.Remedy = pgerr.Condition(from.ServerCode, message)
+func (e *Entry) setOrigin(from pgerr.OriginConnection, message string) {
+	e.OriginConnection = from
+	e.Application = sanitizeAndTruncate(from.Application)
+	e.Condition, e.Remedy = pgerr.ConditionAndRemedy(from.ServerCode, message)
 }
 
 func (l *Log) add(entry Entry, isFailure bool) {
@@ -146,16 +149,16 @@ func (l *Log) add(entry Entry, isFailure bool) {
 	}
 }
 
-// Added grows with each new entry.
-func (l *Log) Added() uint64 { return l.added.Load() }
+// AddedCount returns how many entries have ever been added.
+func (l *Log) AddedCount() uint64 { return l.added.Load() }
 
-// Recent returns a copy.
+// Recent returns a copy of the errors and counts of the last RetentionWindow.
 func (l *Log) Recent() Recent {
-	since := time.Now().Add(-Window)
+	since := time.Now().Add(-RetentionWindow)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return Recent{Failures: l.failures.after(since), Routine: l.routine.after(since),
-		Totals: l.totals.recent(time.Now()), IsPartial: l.totals.dropped.After(since)}
+		Totals: l.totals.recent(time.Now()), IsPartial: l.totals.lastDroppedAt.After(since)}
 }
 
 func newEntry(to Recipient, sent *pgerr.Error, isFailure bool) Entry {
@@ -163,37 +166,37 @@ func newEntry(to Recipient, sent *pgerr.Error, isFailure bool) Entry {
 	message := e.Message
 	fullText := strings.TrimSuffix(message+": "+e.Detail, ": ")
 	if !isFailure && !e.DetailHasNoSecret {
-		// These errors repeat what a client has sent. Their details are left out, since they can have any part of a connection string.
-		message = withoutValues(message, to)
+		// Routine errors repeat what a client has sent. Their details are left out, since they can contain any part of a connection string.
+		message = redactQuotedValues(message, to)
 		fullText = e.Message
 	}
 	if fullText == message {
 		fullText = ""
 	}
 	return Entry{
-		Recipient: Recipient{User: short(to.User), Database: short(to.Database), Shard: to.Shard, ServerUser: short(to.ServerUser)},
+		Recipient: Recipient{User: sanitizeAndTruncate(to.User), Database: sanitizeAndTruncate(to.Database), Shard: to.Shard, ServerUser: sanitizeAndTruncate(to.ServerUser)},
 		Code:      sent.Code,
-		Kind:      short(e.Code + fixedPart(e.Message)),
-		Message:   short(message),
-		FullText:  short(fullText),
-		Advice:    short(e.Advice()),
+		Kind:      sanitizeAndTruncate(e.Code + constantPrefix(e.Message)),
+		Message:   sanitizeAndTruncate(message),
+		FullText:  sanitizeAndTruncate(fullText),
+		Advice:    sanitizeAndTruncate(e.OperatorAdvice()),
 	}
 }
 
 // quotes are the quotation marks of PostgreSQL's messages, in all languages.
 const quotes = `"«»„“”`
 
-// fixedPart is the beginning of a message, up to the first place where a name or a figure can be.
-func fixedPart(message string) string {
+// constantPrefix returns the beginning of a message, up to the first place where a name or a number can appear.
+func constantPrefix(message string) string {
 	if i := strings.IndexAny(message, quotes+":0123456789"); i >= 0 {
 		return message[:i]
 	}
 	return message
 }
 
-// withoutValues leaves out what a message has in quotes, unless that is the client's user or database. It takes everything from the
-// first quote to the last, because a value can contain quotes itself.
-func withoutValues(message string, to Recipient) string {
+// redactQuotedValues removes the quoted part of a message, unless that part is the client's user or database name. It removes everything
+// from the first quote to the last, because a value can itself contain quotes.
+func redactQuotedValues(message string, to Recipient) string {
 	first := strings.IndexAny(message, quotes)
 	if first < 0 {
 		return message
@@ -206,15 +209,16 @@ func withoutValues(message string, to Recipient) string {
 	return message[:first] + `"..."` + strings.TrimLeft(message[last:], quotes)
 }
 
-// short returns a copy, so that an entry does not keep the memory of a longer text.
-func short(text string) string {
+// sanitizeAndTruncate makes a text safe to print on one line, and cuts it at maxTextBytes. It returns a copy, so that an entry does not
+// retain the memory of a longer text.
+func sanitizeAndTruncate(text string) string {
 	if len(text) > maxTextBytes {
 		text = text[:maxTextBytes] + "..."
 	}
-	return strings.Clone(safetext.Line(strings.ToValidUTF8(text, "?")))
+	return strings.Clone(safetext.SanitizeLine(strings.ToValidUTF8(text, "?")))
 }
 
-// ring has the last Capacity entries. Once it is full, the oldest one is at next.
+// ring holds the last Capacity entries. Once it is full, next is the index of the oldest entry.
 type ring struct {
 	entries []Entry
 	next    int

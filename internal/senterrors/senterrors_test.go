@@ -60,7 +60,7 @@ func TestTotalsAreThoseOfTheLastMinute(t *testing.T) {
 			time.Sleep(40 * time.Second)
 		}
 		for i := range Capacity + 1 {
-			log.CountFailed(Recipient{Shard: "main", Database: fmt.Sprint(i)}, pgerr.SyntaxError)
+			log.CountStatementError(Recipient{Shard: "main", Database: fmt.Sprint(i)}, pgerr.SyntaxError)
 		}
 		if got := log.Recent(); len(got.Totals) != Capacity || !got.IsPartial {
 			t.Errorf("%d classes, partial %t", len(got.Totals), got.IsPartial)

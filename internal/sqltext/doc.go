@@ -1,22 +1,26 @@
-// Package sqltext reads SQL, and nothing else in Fencepost does. It has no parser: a Lexer cuts a text into tokens as PostgreSQL's does,
-// and Read draws the Facts of a Query or Parse from them before it is sent. Lexer.Shape identifies a statement apart from its constants.
-// The package is pure.
+// Package sqltext reads SQL without a parser. A Lexer, which other packages use too, cuts a text into tokens as PostgreSQL's lexer does,
+// and Analyze derives the Facts of a Query or Parse from the tokens before the message is sent. Lexer.NextShapeHash identifies a statement
+// regardless of its constants. The package is pure.
 //
-// Neither client_encoding nor standard_conforming_strings is known here, since a text that is on its way may change them. Where one
-// of them, or the server's version, has a say in where a token ends, the lexer is Unsure, and the Facts are the worst that can be.
+// Neither client_encoding nor standard_conforming_strings is known to the analysis, since a statement that is still in flight may change
+// them. If the end of a token depends on one of these settings or on the server's version, the lexer sets Ambiguous, and the Facts assume
+// the worst case.
 //
-// Almost all texts have no Report: whatever becomes of them, the session is the same afterwards. For the others it says what they may
-// do. The server is asked later (package state), since only it knows what was rolled back, refused, or done inside of a function.
+// Almost all texts have no SessionReport, because they leave the session unchanged whether they succeed or fail. For the other texts, the
+// report lists the SessionEffects that they may have. The session is inspected on the server later (package state), since only the server
+// knows what was rolled back, refused, or done inside a function. These are the main effects:
 //
-//	SELECT, INSERT … calling known functions alone      nil
-//	SET x, SET LOCAL x, set_config('x', …)              Sets, with the names; nil if it lasts as long as the transaction
-//	RESET, DISCARD, SET x TO DEFAULT                    Resets, with the names
+//	SELECT, INSERT … calling only known functions       no report
+//	SET x, set_config('x', …, false)                    ChangesSettings, with the names
+//	SET LOCAL x, set_config('x', …, true)               usually no report; AffectsParsing if parses or plans depend on x
+//	RESET x, SET x TO DEFAULT                           ResetsSettings, with the names
+//	RESET ALL, DISCARD ALL                              ResetsAll
 //	CREATE, SELECT INTO, PREPARE, DECLARE … WITH HOLD,
-//	advisory locks of a session                         Keeps
+//	session-level advisory locks                        MayPinSession
 //	LISTEN, UNLISTEN                                    Listens, with the channels
-//	CALL, functions that are not built in               Calls, with their names
-//	DO, EXECUTE                                         Hidden
-//	LOAD                                                Loads, with the library
-//	setseed, SET SESSION AUTHORIZATION …                Sticks: no question shows it
-//	what is too long, or cannot be read for certain     Hidden
+//	CALL, functions that are not built in               CallsUserCode, with their names
+//	DO, EXECUTE                                         RunsUnseenCode
+//	LOAD                                                LoadsLibrary, with the library
+//	setseed, SET SESSION AUTHORIZATION …                LeavesInvisibleState: no inspection can find it
+//	a text that is too long or ambiguous                RunsUnseenCode
 package sqltext

@@ -1,87 +1,87 @@
 package sqltext
 
-// Facts are all that Fencepost knows of the text of a Query or Parse. They refer to nothing in the text, and may be kept and copied.
+// Facts are all that Fencepost knows about the text of a Query or Parse. They hold no reference to the text, and may be kept and copied.
 type Facts struct {
-	Session    *Report // nil: it leaves nothing that outlives its transaction
-	Kind       Kind
-	Block      Effect
-	Statements uint16 // that are not empty, up to 65,535; a guess where Kind is Opaque
-	Traits     Traits
+	Session        *SessionReport // nil if there is nothing to report, as for almost all texts
+	Kind           Kind
+	TxnEffect      TxnEffect
+	StatementCount uint16 // non-empty statements, up to 65,535; a guess for KindUnknown
+	Traits         Traits
 }
 
-// Is reports whether the text has any of some traits.
-func (f Facts) Is(some Traits) bool { return f.Traits&some != 0 }
+// Has reports whether the text has any of the given traits.
+func (f Facts) Has(some Traits) bool { return f.Traits&some != 0 }
 
-// May reports whether the text may do any of d to its session.
-func (f Facts) May(d Does) bool { return f.Session.May(d) }
+// MayAffectSession reports whether the text may have any of the effects d on its session.
+func (f Facts) MayAffectSession(d SessionEffects) bool { return f.Session.MayHaveEffect(d) }
 
-// Deallocates is the name in a text that is DEALLOCATE of one statement and nothing else, "" for any other.
-func (f Facts) Deallocates() string {
-	if f.Session == nil || f.Statements != 1 || len(f.Session.Drops) == 0 {
+// DeallocatedName returns the prepared statement's name if the text is a single DEALLOCATE of one statement, and "" otherwise.
+func (f Facts) DeallocatedName() string {
+	if f.Session == nil || f.StatementCount != 1 || len(f.Session.DeallocatedNames) == 0 {
 		return ""
 	}
-	return f.Session.Drops[0]
+	return f.Session.DeallocatedNames[0]
 }
 
-// Executes is Report.Executes, or "" without a report.
-func (f Facts) Executes() string {
+// ExecutedName returns the prepared statement's name if the SQL is one EXECUTE, also inside EXPLAIN or CREATE TABLE AS, and "" otherwise.
+func (f Facts) ExecutedName() string {
 	if f.Session == nil {
 		return ""
 	}
-	return f.Session.Executes
+	return f.Session.ExecutedName
 }
 
-// Kind is what the statements of a text are, taken together.
+// Kind classifies the statements of a text, taken together.
 type Kind uint8
 
 // The kinds.
 const (
-	Opaque   Kind = iota // not certain, or transaction control among other statements
-	Empty                // no statement
-	Show                 // SHOW
-	Set                  // SET, RESET, DISCARD, with SHOW
-	Begin                // BEGIN, with nothing but the two kinds above
-	Select               // one SELECT, VALUES, TABLE or WITH, which may write all the same
-	Write                // other statements, none of which begins or ends a block
-	Opens                // Begin, then such statements
-	Commit               // COMMIT alone
-	Rollback             // ROLLBACK alone
+	KindUnknown      Kind = iota // not certain, or transaction control among other statements
+	KindEmpty                    // no statement
+	KindShow                     // SHOW
+	KindSet                      // SET, RESET or DISCARD, possibly with SHOW
+	KindBegin                    // BEGIN, possibly with statements of KindShow and KindSet
+	KindSelect                   // one SELECT, VALUES, TABLE or WITH, which may still write
+	KindOther                    // other statements, none of which begins or ends a block
+	KindBeginAndMore             // BEGIN, then statements that neither begin nor end a block
+	KindCommit                   // COMMIT alone
+	KindRollback                 // ROLLBACK alone
 )
 
-// Then is the kind of k with next behind it.
-func (k Kind) Then(next Kind) Kind {
-	within := func(k Kind) bool { return k == Show || k == Set || k == Select || k == Write }
+// FollowedBy returns the Kind of a text in which statements of kind k are followed by statements of kind next.
+func (k Kind) FollowedBy(next Kind) Kind {
+	within := func(k Kind) bool { return k == KindShow || k == KindSet || k == KindSelect || k == KindOther }
 	switch {
-	case k == Empty:
+	case k == KindEmpty:
 		return next
-	case next == Empty:
+	case next == KindEmpty:
 		return k
-	case k >= Show && k <= Begin && next >= Show && next <= Begin:
+	case k >= KindShow && k <= KindBegin && next >= KindShow && next <= KindBegin:
 		return max(k, next)
 	case within(k) && within(next):
-		return Write
-	case (k == Begin || k == Opens) && within(next):
-		return Opens
+		return KindOther
+	case (k == KindBegin || k == KindBeginAndMore) && within(next):
+		return KindBeginAndMore
 	}
-	return Opaque
+	return KindUnknown
 }
 
-// Effect is what a text can do to the transaction block that it runs in. Nothing but PostgreSQL's TransactionStmt ends a block; CALL
-// and DO cannot, inside of one.
-type Effect uint8
+// TxnEffect says what a text can do to the transaction block that it runs in. Only a TransactionStmt of PostgreSQL's grammar ends a block.
+// CALL and DO cannot end a transaction while they run inside a block.
+type TxnEffect uint8
 
 // The effects.
 const (
-	MayCommit Effect = iota // the block, or what runs behind its end; also all that is not certain
-	Nothing                 // there is no statement
-	Stays                   // in the block
-	RollsBack               // the block, with its last statement
+	MayCommit   TxnEffect = iota // may commit the block, or work that runs after its end; also any uncertain case
+	NoStatement                  // there is no statement
+	StaysInTxn                   // leaves the block open
+	RollsBack                    // rolls the block back with its last statement
 )
 
-// Then is the effect of e with next behind it.
-func (e Effect) Then(next Effect) Effect {
+// FollowedBy returns the TxnEffect of a text in which statements with effect e are followed by statements with effect next.
+func (e TxnEffect) FollowedBy(next TxnEffect) TxnEffect {
 	switch {
-	case next == Nothing:
+	case next == NoStatement:
 		return e
 	case e == MayCommit, e == RollsBack:
 		return MayCommit
@@ -89,67 +89,80 @@ func (e Effect) Then(next Effect) Effect {
 	return next
 }
 
-// Traits are facts that hold or not.
+// Traits is a set of boolean facts about a text.
 type Traits uint32
 
 // The traits.
 const (
-	// Plain: certainly one SELECT, INSERT, UPDATE, DELETE or the like. It ends no transaction, and its kind says whether it has columns.
-	Plain Traits = 1 << iota
-	// Borrows: FETCH or EXECUTE, whose columns are those that a cursor or another statement has when it runs. PostgreSQL does not hold them
-	// against those of the Parse.
-	Borrows
-	// Steady: it means the same whenever it is parsed, since none of the Interpreting has a say. Only ReadPrepared finds that out.
-	Steady
-	// Snapshot: a BEGIN asks for REPEATABLE READ or SERIALIZABLE.
-	Snapshot
-	// EndsFirst: its first statement ends a block, and Rewinds: it goes back to a savepoint. A failed block takes no other.
-	EndsFirst
-	Rewinds
-	// Restores: a statement of it leads settings back to those of the login, if only until the transaction ends.
-	Restores
-	// SetsLocally: it has a SET LOCAL, or a set_config to the same effect.
+	// SingleDML means that the text is certainly one SELECT, INSERT, UPDATE, DELETE or the like. Such a statement ends no transaction, and
+	// the kind of statement determines whether it returns columns.
+	SingleDML Traits = 1 << iota
+	// FetchOrExecute means that the text is a FETCH or EXECUTE. Its result columns are those that the cursor or prepared statement has at
+	// execution. PostgreSQL does not compare them with the columns at the time of the Parse.
+	FetchOrExecute
+	// SettingIndependent means that the text has the same meaning whenever it is parsed, because none of the ParseTimeSettings affects it.
+	// Only AnalyzePrepared determines this trait.
+	SettingIndependent
+	// BeginsSnapshotTxn means that the text has a BEGIN that asks for REPEATABLE READ or SERIALIZABLE.
+	BeginsSnapshotTxn
+	// StartsByEndingTxn means that the text's first statement ends a transaction block. RollsBackToSavepoint means that the first statement
+	// rolls back to a savepoint. A failed block accepts no other statement.
+	StartsByEndingTxn
+	RollsBackToSavepoint
+	// RestoresLoginSettings means that a RESET, SET … TO DEFAULT or DISCARD ALL resets settings to their values at login, even if only
+	// until the transaction ends. A call of set_config with NULL does not count.
+	RestoresLoginSettings
+	// SetsLocally means that the text has a SET LOCAL, or a set_config with the same effect.
 	SetsLocally
-	// SetsTarget: it sets TargetOption or RoleOption, which a server would take without any effect.
-	SetsTarget
-	// Defines: it may change the catalog by itself. What functions do does not count.
-	Defines
-	// Vacates: it fails while one of Report.Subjects has other sessions. DROP DATABASE, CREATE DATABASE, and ALTER DATABASE with RENAME or SET TABLESPACE.
-	Vacates
-	// ChangesLogins: DDL of a role or a database, after which a login may fail or get other settings. The Subjects of a DO block are only its databases.
+	// SetsTargetOption means that the text sets TargetOption or PgDogRoleOption, which a server would accept without any effect.
+	SetsTargetOption
+	// MayChangeCatalog means that the text itself may change the catalog. Changes by the functions that it calls do not count.
+	MayChangeCatalog
+	// NeedsUnusedDatabase means that the text fails while a database in SessionReport.DDLTargets has other sessions. That applies to DROP
+	// DATABASE, CREATE DATABASE, and ALTER DATABASE with RENAME or SET TABLESPACE.
+	NeedsUnusedDatabase
+	// ChangesLogins means that the text has DDL on a role or a database, or a GRANT or REVOKE of CONNECT, after which a login may have
+	// another outcome or get other settings. For a DO block, SessionReport.DDLTargets lists only the databases.
 	ChangesLogins
-	// WritesRows: it has an INSERT or MERGE anywhere, an UPDATE or DELETE in a WITH, or a statement that begins with UPDATE, DELETE or COPY.
+	// WritesRows means that a statement begins with INSERT, UPDATE, DELETE, MERGE or COPY, is a WITH that has an UPDATE or DELETE, or
+	// contains INSERT INTO or MERGE INTO. The bodies of DO and PREPARE do not count.
 	WritesRows
-	// NamesReads: it sets or shows ReadsOption.
-	NamesReads
-	// NeedsPrimary: the rest of its transaction must not run on a standby that may lag, as after SET LOCAL fencepost.reads = 'primary'.
+	// UsesReadsOption means that the text sets or shows ReadsOption.
+	UsesReadsOption
+	// NeedsPrimary means that the rest of the transaction must not run on a standby that may lag, as after SET LOCAL fencepost.reads =
+	// 'primary'. AnalyzeOversized also sets it for an advisory lock, a shared snapshot, or a comment that asks for the primary.
 	NeedsPrimary
-	// HasPlainCourse: ReadLong has found that its Course says no more than NeedsPrimary does.
-	HasPlainCourse
-	// CommitsInSteps: outside a transaction block it may commit a part of its work, so that a cancel leaves it half done.
-	CommitsInSteps
+	// NoReadOnlyTxnFacts means that AnalyzeOversized has found that the text neither starts with BEGIN nor ends a transaction block.
+	// AnalyzeReadOnlyTxn then does not read the text, and reports only WantsPrimary, from the trait NeedsPrimary.
+	NoReadOnlyTxnFacts
+	// MayCommitPartway means that, outside a transaction block, the text may commit a part of its work. A cancel can then leave the work
+	// half done.
+	MayCommitPartway
 )
 
-// TargetOption is the startup option by which a client asks for another kind of server than its database's. RoleOption is PgDog's
-// word for the same.
+// TargetOption is the startup option by which a client asks for another kind of server than its database is configured for. PgDogRoleOption
+// is PgDog's name for the same option.
 const (
-	TargetOption = "fencepost.target"
-	RoleOption   = "pgdog.role"
+	TargetOption    = "fencepost.target"
+	PgDogRoleOption = "pgdog.role"
 )
 
-// ReadsOption is the name under which a client chooses the setting reads for itself, in its startup packet or with SET.
+// ReadsOption is the option by which a client overrides the Fencepost setting "reads" for itself, in its startup packet or with SET.
 const ReadsOption = "fencepost.reads"
 
-// Mention is a name, keyword or operator in a text.
-type Mention struct {
-	Hash      Hash
-	Operator  bool
-	Called    bool // a parenthesis follows
-	Qualified bool // a dot is in front
-	NonASCII  bool // its bytes are the client's encoding, so that Hash may miss: it may be any name beyond ASCII, or one cut there
-	Anything  bool // the text cannot be read for certain, and may mention anything; there is no Hash
+// NameUse is one occurrence of a name, keyword or operator in a text.
+type NameUse struct {
+	Hash        Hash
+	IsOperator  bool
+	IsCall      bool // a parenthesis follows
+	IsQualified bool // a dot precedes it
+	// NonASCII is set for a name with bytes in the client's encoding, so that Hash may not match. The name may then be any non-ASCII name,
+	// or a name that was truncated at a non-ASCII character.
+	NonASCII     bool
+	MayBeAnyName bool // set if the text is too long or could not be tokenized with certainty, and so may mention any name; Hash is then not set
 }
 
-// Mentions hears of all in a text that can lead to an object of the database, in order and with repetitions. Left out are the contents of
-// strings, which only Hidden texts run, and what follows SET, RESET, LISTEN and their like.
-type Mentions interface{ Mention(Mention) }
+// NameVisitor receives every name in a text that can refer to a database object, in order and with repetitions. It does not receive the
+// contents of strings, which only texts with RunsUnseenCode execute. Nor does it receive the setting's name in a SET or RESET, or the
+// channel of a LISTEN or UNLISTEN.
+type NameVisitor interface{ VisitName(NameUse) }

@@ -8,22 +8,22 @@ import (
 )
 
 func TestEffectOnABlock(t *testing.T) {
-	for want, texts := range map[Effect][]string{
-		Nothing: {"", "  ;; ", "/* COMMIT */"},
-		Stays: {"SELECT 1", "select ';'", "SELECT 'x';  \n\t", "INSERT INTO t VALUES ($1)", "(SELECT 1)", "SELECT 1\x00;COMMIT", "endless", "COMMITTED", "commité",
+	for want, texts := range map[TxnEffect][]string{
+		NoStatement: {"", "  ;; ", "/* COMMIT */"},
+		StaysInTxn: {"SELECT 1", "select ';'", "SELECT 'x';  \n\t", "INSERT INTO t VALUES ($1)", "(SELECT 1)", "SELECT 1\x00;COMMIT", "endless", "COMMITTED", "commité",
 			"_commit", "ROLLBACK TO s", "rollback\nto savepoint s", "ROLLBACK WORK TO s", "SELECT 'x'; SELECT 1", `SELECT "a;b"; SELECT 1`, "SELECT $$;COMMIT;$$",
 			"SELECT 1 -- x; y", "SELECT 1 /* ; */ ", "/* x */ SELECT 1", "SAVEPOINT s; RELEASE s; BEGIN ", "COPY t FROM STDIN", "CALL p()", "PREPARE p AS SELECT 1",
-			`SELECT f('a\')`, "SELECT f()" + strings.Repeat(" ", MaxRead)},
+			`SELECT f('a\')`, "SELECT f()" + strings.Repeat(" ", MaxAnalyzedBytes)},
 		RollsBack: {"ROLLBACK", "Abort", "ROLLBACK AND CHAIN", "SELECT 1; /**/ ROLLBACK;;"},
 		MayCommit: {"COMMIT", "commit;", " \r\n\f\v\tCoMmIt WORK", "COMMIT/**/", "COMMIT--", "COMMIT\x00SELECT 1", "END", "end transaction", "PREPARE TRANSACTION 'x'",
 			"ROLLBACK; SELECT 1", "SELECT 1; COMMIT", "SELECT 1;;COMMIT; ", "-- x\nCOMMIT", "-- x\rCOMMIT", "/* x */ COMMIT", "'x'", "1", "ROLLBACK /*",
 			// A server finds the COMMIT in some encoding, version or state of standard_conforming_strings.
 			`SELECT '\''; COMMIT; --'`, "SELECT E'\x95\\'; COMMIT; --'", "SELECT E'\x81_''; COMMIT; --'", "SELECT 1 AS \x83|$$; COMMIT; --$$",
 			"SELECT E'a'\n'\\''; COMMIT; --'", "SELECT 1_0$$; COMMIT; --$$", "SELECT a\x81\xb0$$ ' $$; COMMIT; --'",
-			"SELECT 1;" + strings.Repeat(" ", MaxRead) + "COMMIT"},
+			"SELECT 1;" + strings.Repeat(" ", MaxAnalyzedBytes) + "COMMIT"},
 	} {
 		for _, sql := range texts {
-			if got := Read([]byte(sql), nil).Block; got != want {
+			if got := Analyze([]byte(sql), nil).TxnEffect; got != want {
 				t.Errorf("%.80q: %d, want %d", sql, got, want)
 			}
 		}
@@ -32,12 +32,12 @@ func TestEffectOnABlock(t *testing.T) {
 
 func TestKinds(t *testing.T) {
 	for want, texts := range map[Kind][]string{
-		Empty: {";"}, Show: {"SHOW a; SHOW b"}, Set: {"SHOW a; RESET b"}, Begin: {"SET a = 1; START TRANSACTION"}, Select: {"/**/ TABLE t;", "(SELECT 1)"},
-		Write: {"SELECT 1; SELECT 2", "ROLLBACK TO s", "VACUUM"}, Opens: {"BEGIN; SET a = 1; SELECT 1"}, Commit: {"END WORK AND NO CHAIN"}, Rollback: {"ABORT;"},
-		Opaque: {"SELECT 1; BEGIN", "COMMIT AND CHAIN", "COMMIT PREPARED 'x'", "BEGIN; COMMIT", `SELECT 'a\'; SELECT 1`, "COMMIT /*"},
+		KindEmpty: {";"}, KindShow: {"SHOW a; SHOW b"}, KindSet: {"SHOW a; RESET b"}, KindBegin: {"SET a = 1; START TRANSACTION"}, KindSelect: {"/**/ TABLE t;", "(SELECT 1)"},
+		KindOther: {"SELECT 1; SELECT 2", "ROLLBACK TO s", "VACUUM"}, KindBeginAndMore: {"BEGIN; SET a = 1; SELECT 1"}, KindCommit: {"END WORK AND NO CHAIN"}, KindRollback: {"ABORT;"},
+		KindUnknown: {"SELECT 1; BEGIN", "COMMIT AND CHAIN", "COMMIT PREPARED 'x'", "BEGIN; COMMIT", `SELECT 'a\'; SELECT 1`, "COMMIT /*"},
 	} {
 		for _, sql := range texts {
-			if got := Read([]byte(sql), nil).Kind; got != want {
+			if got := Analyze([]byte(sql), nil).Kind; got != want {
 				t.Errorf("%q: %d, want %d", sql, got, want)
 			}
 		}
@@ -46,31 +46,31 @@ func TestKinds(t *testing.T) {
 
 func TestTraits(t *testing.T) {
 	for trait, c := range map[Traits]struct{ has, lacks []string }{
-		SetsTarget: {
+		SetsTargetOption: {
 			[]string{"SET fencepost.target = any", "/* x */ SET fencepost.target = any", "SELECT 1; set LOCAL Fencepost . \"Target\" TO any", `SET SESSION "pgdog.role" = x`,
-				"SELECT pg_catalog.set_config('fencepost.target', 'any', true)", "SET fencepost.target = any" + strings.Repeat(" ", MaxRead)},
+				"SELECT pg_catalog.set_config('fencepost.target', 'any', true)", "SET fencepost.target = any" + strings.Repeat(" ", MaxAnalyzedBytes)},
 			[]string{"SET fencepost.targets = any", "SET fencepost.target.x = 1", "SELECT 'SET fencepost.target = any'", "UPDATE t SET fencepost.target = 1",
 				"RESET fencepost.target", "SET fencepost.target", `SELECT 'a\'; SET fencepost.target = 1'`}},
-		Plain:    {[]string{"/**/ MERGE INTO t", "SELECT ';';", `SELECT f('\')`}, []string{"SELECT 1; SELECT 2", "CALL p()", `SELECT '\'; COMMIT --'`}},
-		Borrows:  {[]string{"FETCH c", "EXECUTE p"}, []string{"SELECT 1"}},
-		Snapshot: {[]string{"BEGIN ISOLATION LEVEL SERIALIZABLE", "START TRANSACTION READ ONLY, ISOLATION LEVEL REPEATABLE READ"}, []string{"BEGIN READ ONLY"}},
-		Restores: {[]string{"RESET ALL", "DISCARD ALL", "SET LOCAL a TO DEFAULT", "SET TIME ZONE LOCAL"}, []string{"SET synchronous_commit = local"}},
-		Defines: {[]string{"CREATE TABLE t ()", "SELECT 1; DROP VIEW v", "SELECT 1 INTO t", "DO ''", "GRANT a TO b", `SELECT '\'; DROP VIEW v --'`},
+		SingleDML:             {[]string{"/**/ MERGE INTO t", "SELECT ';';", `SELECT f('\')`}, []string{"SELECT 1; SELECT 2", "CALL p()", `SELECT '\'; COMMIT --'`}},
+		FetchOrExecute:        {[]string{"FETCH c", "EXECUTE p"}, []string{"SELECT 1"}},
+		BeginsSnapshotTxn:     {[]string{"BEGIN ISOLATION LEVEL SERIALIZABLE", "START TRANSACTION READ ONLY, ISOLATION LEVEL REPEATABLE READ"}, []string{"BEGIN READ ONLY"}},
+		RestoresLoginSettings: {[]string{"RESET ALL", "DISCARD ALL", "SET LOCAL a TO DEFAULT", "SET TIME ZONE LOCAL"}, []string{"SET synchronous_commit = local"}},
+		MayChangeCatalog: {[]string{"CREATE TABLE t ()", "SELECT 1; DROP VIEW v", "SELECT 1 INTO t", "DO ''", "GRANT a TO b", `SELECT '\'; DROP VIEW v --'`},
 			[]string{"INSERT INTO t VALUES (f())", "CALL p()", "TRUNCATE t", `SELECT f('\')`}},
-		CommitsInSteps: {
+		MayCommitPartway: {
 			[]string{"; CREATE INDEX CONCURRENTLY ON t (a)", `REINDEX (VERBOSE, "concurrently") DATABASE d`, "DROP DATABASE d", "CALL p()",
 				"DO 'BEGIN CALL p(); END'", `DO LANGUAGE plpgsql E'BEGIN\nCommit; END'`, "DO $$plpy.commit()$$ LANGUAGE plpython3u", "COMMIT; TABLE t"},
 			[]string{"CREATE INDEX ON t (a) -- concurrently", "REFRESH MATERIALIZED VIEW CONCURRENTLY v", "REINDEX DATABASE d", "VACUUM",
-				"DO 'BEGIN DELETE FROM calls; END'", "BEGIN; DELETE FROM t; COMMIT;", "SELECT f()" + strings.Repeat(" ", MaxRead)}},
+				"DO 'BEGIN DELETE FROM calls; END'", "BEGIN; DELETE FROM t; COMMIT;", "SELECT f()" + strings.Repeat(" ", MaxAnalyzedBytes)}},
 		ChangesLogins: {[]string{"ALTER ROLE r SET a = 1", "ALTER DATABASE d RESET ALL", "DROP USER u", "DROP DATABASE d"}, []string{"CREATE DATABASE d", "ALTER TABLE role"}},
 	} {
 		for _, sql := range slices.Concat(c.has, c.lacks) {
-			if got := Read([]byte(sql), nil).Is(trait); got != slices.Contains(c.has, sql) {
+			if got := Analyze([]byte(sql), nil).Has(trait); got != slices.Contains(c.has, sql) {
 				t.Errorf("%.80q has trait %#x: %t", sql, trait, got)
 			}
 		}
 	}
-	if !ReadBeginning([]byte("/**/ SET fencepost.target = 'a")).Is(SetsTarget) || ReadBeginning([]byte("SELECT 1")).Block != MayCommit {
+	if !AnalyzePrefix([]byte("/**/ SET fencepost.target = 'a")).Has(SetsTargetOption) || AnalyzePrefix([]byte("SELECT 1")).TxnEffect != MayCommit {
 		t.Error("a beginning is misread")
 	}
 }
@@ -81,14 +81,14 @@ func TestDatabasesToVacate(t *testing.T) {
 		"CREATE DATABASE a WITH OWNER o TEMPLATE = 'B'": "B", `CREATE DATABASE a TEMPLATE "b"`: "b", "ALTER DATABASE a RENAME TO b": "a", "ALTER DATABASE a SET TABLESPACE s": "a",
 		"ALTER DATABASE a SET work_mem = 1": "", "DROP TABLE database": "",
 	} {
-		if f := Read([]byte(sql), nil); f.Is(Vacates) != (want != "") || want != "" && f.Session.Subjects[0] != (Subject{Database: want, Vacates: true}) {
+		if f := Analyze([]byte(sql), nil); f.Has(NeedsUnusedDatabase) != (want != "") || want != "" && f.Session.DDLTargets[0] != (DatabaseRoleTarget{Database: want, NeedsUnusedDatabase: true}) {
 			t.Errorf("%s: %+v, want %q", sql, f.Session, want)
 		}
 	}
 }
 
 func TestSubjectsOfChanges(t *testing.T) {
-	for sql, want := range map[string][]Subject{
+	for sql, want := range map[string][]DatabaseRoleTarget{
 		"ALTER ROLE R IN DATABASE d SET a = 1": {{Role: "r"}}, "ALTER USER current_user RESET ALL": {{}}, `DROP ROLE IF EXISTS a, "B"`: {{Role: "a"}, {Role: "B"}},
 		"ALTER ROLE r PASSWORD 'set'": nil, "CREATE ROLE r LOGIN": nil, "ALTER ROLE r WITH NOLOGIN": {{Role: "r"}},
 		"ALTER ROLE r NOSUPERUSER":                                 {{Role: "r"}},
@@ -97,10 +97,10 @@ func TestSubjectsOfChanges(t *testing.T) {
 		"GRANT CONNECT ON DATABASE a TO PUBLIC":                    {{Database: "a"}},
 		"REVOKE TEMP ON DATABASE a FROM r":                         nil,
 		"REVOKE ALL ON database FROM r":                            nil,
-		"CREATE DATABASE a":                                        {{Database: "template1", Vacates: true}, {Database: "a"}},
-		"ALTER DATABASE a RENAME TO b; ALTER DATABASE c SET x = 1": {{Database: "a", Vacates: true}, {Database: "a"}, {Database: "b"}, {Database: "c"}},
+		"CREATE DATABASE a":                                        {{Database: "template1", NeedsUnusedDatabase: true}, {Database: "a"}},
+		"ALTER DATABASE a RENAME TO b; ALTER DATABASE c SET x = 1": {{Database: "a", NeedsUnusedDatabase: true}, {Database: "a"}, {Database: "b"}, {Database: "c"}},
 	} {
-		if got := Read([]byte(sql), nil).Session.Subjects; !slices.Equal(got, want) {
+		if got := Analyze([]byte(sql), nil).Session.DDLTargets; !slices.Equal(got, want) {
 			t.Errorf("%s: %+v, want %+v", sql, got, want)
 		}
 	}
@@ -114,35 +114,35 @@ func TestSpellingsOfSetConfig(t *testing.T) {
 			for last, local := range map[string]bool{"false": false, "'f'": false, "$1": false, "NULL": false, "'o'": false, "true AND a": false, "TRUE": true, "'on'": true,
 				"'Yes'": true, "'t'::boolean": true, "(true)": true, "CAST(1 AS bool)": true, "bool '1'": true} {
 				sql := fmt.Sprintf("SELECT %s(%s, lower(ARRAY[a, b]::text), %s)", function, name, last)
-				r := Read([]byte(sql), nil).Session
-				if local != (r == nil) || r != nil && (r.Does != Sets || !slices.Equal(r.Names, []string{"app.x"})) {
+				r := Analyze([]byte(sql), nil).Session
+				if local != (r == nil) || r != nil && (r.Effects != ChangesSettings || !slices.Equal(r.SettingNames, []string{"app.x"})) {
 					t.Errorf("%s: %+v", sql, r)
 				}
 			}
 		}
 	}
 	for _, name := range []string{"'app.' || a", "'app.xy'::varchar(5)", "'app.x'::char", "text", `'app\056x'`} {
-		if sql := "SELECT set_config(" + name + ", '', false)"; !Read([]byte(sql), nil).May(Sticks) {
+		if sql := "SELECT set_config(" + name + ", '', false)"; !Analyze([]byte(sql), nil).MayAffectSession(LeavesInvisibleState) {
 			t.Errorf("%s: its name is taken for known", sql)
 		}
 	}
 }
 
-type heard []Mention
+type heard []NameUse
 
-func (h *heard) Mention(m Mention) { *h = append(*h, m) }
+func (h *heard) VisitName(m NameUse) { *h = append(*h, m) }
 
 func TestMentions(t *testing.T) {
-	name := func(s string) Mention { return Mention{Hash: HashOf(s)} }
-	for sql, want := range map[string][]Mention{
-		`SELECT S."F" /**/ (a != 'b c') é`: {name("select"), name("s"), {Hash: HashOf("F"), Called: true, Qualified: true}, name("a"), {Hash: HashOf("<>"), Operator: true},
-			{Hash: HashOf("é"), NonASCII: true}},
+	name := func(s string) NameUse { return NameUse{Hash: HashName(s)} }
+	for sql, want := range map[string][]NameUse{
+		`SELECT S."F" /**/ (a != 'b c') é`: {name("select"), name("s"), {Hash: HashName("F"), IsCall: true, IsQualified: true}, name("a"), {Hash: HashName("<>"), IsOperator: true},
+			{Hash: HashName("é"), NonASCII: true}},
 		"SELECT t":     {name("select"), name("t")},
 		"CALL p; DO x": {name("call"), name("p"), name("do"), name("x")},
-		`SELECT '\'`:   {name("select"), {Anything: true}},
+		`SELECT '\'`:   {name("select"), {MayBeAnyName: true}},
 	} {
 		var got heard
-		if Read([]byte(sql), &got); !slices.Equal(got, want) {
+		if Analyze([]byte(sql), &got); !slices.Equal(got, want) {
 			t.Errorf("%s:\ngot  %+v\nwant %+v", sql, got, want)
 		}
 	}
@@ -150,13 +150,13 @@ func TestMentions(t *testing.T) {
 
 type counted int
 
-func (c *counted) Mention(Mention) { *c++ }
+func (c *counted) VisitName(NameUse) { *c++ }
 
 func TestUsualTextsAllocateNothing(t *testing.T) {
 	names := new(counted)
 	for _, c := range usual {
 		text := []byte(c.sql)
-		if n := testing.AllocsPerRun(1, func() { Read(text, nil); Read(text, names) }); n != 0 {
+		if n := testing.AllocsPerRun(1, func() { Analyze(text, nil); Analyze(text, names) }); n != 0 {
 			t.Errorf("%s: %v allocations", c.name, n)
 		}
 	}

@@ -2,63 +2,65 @@ package sqltext
 
 import "bytes"
 
-// Class is what a token is.
-type Class uint8
+// TokenClass is the lexical category of a token.
+type TokenClass uint8
 
 // The classes.
 const (
-	End       Class = iota // of the text
-	Word                   // a name or keyword without quotes
-	Quoted                 // "name", or U&"name" with its UESCAPE
-	String                 // '…' with E, B, X, N or U& in front and what continues it on other lines, or $tag$…$tag$
-	Number                 // without its sign
-	Parameter              // $1
-	Operator               // also the * of SELECT * and the = of SET
-	Mark                   // ( ) [ ] , ; . : and any byte that begins nothing else
-	Cast                   // ::
-	Comment                // of either kind; only Any returns one
+	EndOfText   TokenClass = iota // no token is left
+	Word                          // a name or keyword without quotes
+	QuotedName                    // "name", or U&"name" with its UESCAPE
+	String                        // '…' with any prefix E, B, X, N or U& and any continuation lines, or $tag$…$tag$
+	Number                        // without its sign
+	Parameter                     // $1
+	Operator                      // also the * of SELECT * and the = of SET
+	Punctuation                   // ( ) [ ] , ; . : and any byte that begins nothing else
+	Cast                          // ::
+	Comment                       // line or block comment; only NextWithComments returns one
 )
 
-// Token is text[Start:End].
+// Token is a token of the Lexer's text. Its bytes are text[Start:End].
 type Token struct {
-	Class      Class
-	Sign       byte // of a Mark, and of an Operator of one character; else 0
+	Class      TokenClass
+	Char       byte // the byte of a Punctuation or of a one-character Operator; otherwise 0
 	Start, End int
 }
 
-// IsName reports whether t is a Word or Quoted.
-func (t Token) IsName() bool { return t.Class == Word || t.Class == Quoted }
+// IsName reports whether t is a Word or a QuotedName.
+func (t Token) IsName() bool { return t.Class == Word || t.Class == QuotedName }
 
-// Ends reports whether t is a semicolon or the end of the text.
-func (t Token) Ends() bool { return t.Class == End || t.Sign == ';' }
+// EndsStatement reports whether t is a semicolon or the end of the text.
+func (t Token) EndsStatement() bool { return t.Class == EndOfText || t.Char == ';' }
 
-// Lexer cuts SQL into tokens as PostgreSQL's scan.l does. It allocates nothing and takes time in proportion to the text. A copy of
-// it looks ahead.
+// Lexer cuts SQL into tokens as PostgreSQL's scan.l does. It does not allocate, and takes time in proportion to the length of the text. To
+// look ahead, copy the Lexer and read from the copy.
 type Lexer struct {
-	// Unsure: a server may end a token that was returned elsewhere, so that it and all behind it may be something else.
-	Unsure bool
-	// Broken: the text has ended inside of a string, a quoted name or a comment. It is Unsure as well.
-	Broken bool
-	// Conforming is what the caller takes standard_conforming_strings for. Where it has not decided, a text that depends on it is Unsure.
-	Conforming Conforming
+	// Ambiguous is set once a token was returned that a server may end at another place. That token and all later tokens may then be wrong.
+	Ambiguous bool
+	// Unterminated is set if the text has ended inside a string, a quoted name or a comment. Ambiguous is then set too.
+	Unterminated bool
+	// ConformingStrings is the value of standard_conforming_strings that the caller assumes. With ConformingUnknown, a text that depends on
+	// the setting is Ambiguous.
+	ConformingStrings ConformingStrings
 
 	text        []byte
-	at          int
-	lookedAhead int // by SetConfig
+	pos         int
+	lookedAhead int // bounds the work of PeekSetConfig
 }
 
-// Conforming is a value of standard_conforming_strings.
-type Conforming uint8
+// ConformingStrings is a value of standard_conforming_strings.
+type ConformingStrings uint8
 
 // The values.
 const (
-	Undecided Conforming = iota
-	Conforms
-	Escapes // a backslash escapes in any string
+	ConformingUnknown ConformingStrings = iota
+	ConformingOn
+	ConformingOff // a backslash escapes in any string
 )
 
-// Lex begins with a text, which a zero byte ends if it has one. The text must not change while the Lexer is in use.
-func Lex(text []byte) Lexer {
+// NewLexer returns a Lexer at the start of a text. The text ends at its first zero byte, if it has one, and must not change while the Lexer
+// is in use.
+func NewLexer(text []byte) Lexer {
 	if n := bytes.IndexByte(text, 0); n >= 0 {
 		text = text[:n]
 	}
@@ -68,25 +70,25 @@ func Lex(text []byte) Lexer {
 // Text is the whole text, without the zero byte.
 func (l *Lexer) Text() []byte { return l.text }
 
-// Bytes is a token as it was written.
+// Bytes returns a token as it was written.
 func (l *Lexer) Bytes(t Token) []byte { return l.text[t.Start:t.End] }
 
-// Seek goes on at an offset in the text.
-func (l *Lexer) Seek(offset int) { l.at = offset }
+// Seek makes the Lexer continue at an offset in the text.
+func (l *Lexer) Seek(offset int) { l.pos = offset }
 
-// What a byte can be part of.
+// The character classes: the bits of charClasses, which say what a byte can be part of.
 const (
-	letter   = 1 << iota // begins a word
-	digit                //
-	dollar               //
-	white                //
-	operator             //
-	unusual              // lets its operator end in + or -
-	trailing             // is no part of a word, but the second byte of characters in SJIS, BIG5, GBK and their like
-	inWord   = letter | digit | dollar
+	letter         = 1 << iota // begins a word
+	digit                      //
+	dollar                     //
+	whitespace                 //
+	operator                   //
+	nonSQLOperator             // lets an operator that contains it end in + or -
+	multibyteTail              // not part of a word, but can be a character's second byte in SJIS, BIG5, GBK and the like
+	inWord         = letter | digit | dollar
 )
 
-var traits = func() (all [256]uint8) {
+var charClasses = func() (all [256]uint8) {
 	for trait, members := range [...]string{"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ_", "0123456789", "$", " \t\n\r\f\v",
 		"+-*/<>=~!@#%^&|`?", "~!@#%^&|`?", "@[\\]^`{|}~"} {
 		for _, c := range []byte(members) {
@@ -99,15 +101,16 @@ var traits = func() (all [256]uint8) {
 	return all
 }()
 
-// over is where the bytes from at on end that have one of some traits.
-func over(text []byte, at int, some uint8) int {
-	for uint(at) < uint(len(text)) && traits[text[at]]&some != 0 {
+// skipClass skips the bytes that belong to any of the given character classes, starting at the given offset. It returns the offset of the
+// first other byte, or the end of the text.
+func skipClass(text []byte, at int, some uint8) int {
+	for uint(at) < uint(len(text)) && charClasses[text[at]]&some != 0 {
 		at++
 	}
 	return at
 }
 
-// byteAt is 0 outside of the text.
+// byteAt returns the byte at an offset, or 0 if the offset is outside the text.
 func (l *Lexer) byteAt(at int) byte {
 	if uint(at) < uint(len(l.text)) {
 		return l.text[at]
@@ -115,27 +118,28 @@ func (l *Lexer) byteAt(at int) byte {
 	return 0
 }
 
-// Next returns the next token that is no comment, and End for ever behind the last.
+// Next returns the next token that is not a comment. After the last token, every call returns EndOfText.
 func (l *Lexer) Next() Token {
 	for {
-		if t := l.Any(); t.Class != Comment {
+		if t := l.NextWithComments(); t.Class != Comment {
 			return t
 		}
 	}
 }
 
-// nextHead is Next that also passes over semicolons. Between statements, it returns the first token of the next one.
-func (l *Lexer) nextHead() Token {
+// nextStatementStart is like Next, but also skips semicolons. Between statements, it returns the first token of the next statement.
+func (l *Lexer) nextStatementStart() Token {
 	for {
-		if t := l.Any(); t.Class != Comment && t.Sign != ';' {
+		if t := l.NextWithComments(); t.Class != Comment && t.Char != ';' {
 			return t
 		}
 	}
 }
 
-// restHas reads up to one of the keywords, and reports true. If the statement has none of them, it reads to its end.
-func (l *Lexer) restHas(words ...string) bool {
-	for t := l.Next(); !t.Ends(); t = l.Next() {
+// skipToKeyword reads through the first of the given keywords in the current statement, and returns true. If the statement has none of
+// them, it reads to the end of the statement and returns false.
+func (l *Lexer) skipToKeyword(words ...string) bool {
+	for t := l.Next(); !t.EndsStatement(); t = l.Next() {
 		if l.Is(t, words...) {
 			return true
 		}
@@ -143,8 +147,8 @@ func (l *Lexer) restHas(words ...string) bool {
 	return false
 }
 
-// skipRest reads to the end of the statement.
-func (l *Lexer) skipRest() { l.restHas() }
+// skipStatement reads to the end of the statement.
+func (l *Lexer) skipStatement() { l.skipToKeyword() }
 
 // Peek is what Next would return.
 func (l *Lexer) Peek() Token {
@@ -152,120 +156,122 @@ func (l *Lexer) Peek() Token {
 	return ahead.Next()
 }
 
-// Any is Next with comments.
-func (l *Lexer) Any() Token {
-	start := over(l.text, l.at, white)
+// NextWithComments is like Next, but also returns comments.
+func (l *Lexer) NextWithComments() Token {
+	start := skipClass(l.text, l.pos, whitespace)
 	if start >= len(l.text) {
-		l.at = len(l.text)
-		return Token{End, 0, l.at, l.at}
+		l.pos = len(l.text)
+		return Token{EndOfText, 0, l.pos, l.pos}
 	}
 	c := l.text[start]
 	switch {
-	case traits[c]&letter != 0:
-		l.at = over(l.text, start+1, letter|digit)
-		if next := l.byteAt(l.at); next == '\'' || next == '&' || traits[next]&(trailing|dollar) != 0 {
-			return Token{l.prefixed(start), 0, start, l.at}
+	case charClasses[c]&letter != 0:
+		l.pos = skipClass(l.text, start+1, letter|digit)
+		if next := l.byteAt(l.pos); next == '\'' || next == '&' || charClasses[next]&(multibyteTail|dollar) != 0 {
+			return Token{l.scanWordOrPrefixedLiteral(start), 0, start, l.pos}
 		}
-		return Token{Word, 0, start, l.at}
+		return Token{Word, 0, start, l.pos}
 	case c == ',', c == '(', c == ')':
-		l.at = start + 1
-		return Token{Mark, c, start, l.at}
+		l.pos = start + 1
+		return Token{Punctuation, c, start, l.pos}
 	}
-	class := l.other(start, c)
-	if l.at-start > 1 || class != Mark && class != Operator {
+	class := l.scanNonWord(start, c)
+	if l.pos-start > 1 || class != Punctuation && class != Operator {
 		c = 0
 	}
-	return Token{class, c, start, l.at}
+	return Token{class, c, start, l.pos}
 }
 
-// other passes over a token that is no word.
-func (l *Lexer) other(start int, c byte) Class {
-	l.at = start + 1
-	switch next := l.byteAt(l.at); {
+// scanNonWord consumes a token that is not a word, and returns its class. c is the token's first byte, at offset start.
+func (l *Lexer) scanNonWord(start int, c byte) TokenClass {
+	l.pos = start + 1
+	switch next := l.byteAt(l.pos); {
 	case c == '"':
-		l.name()
-		return Quoted
+		l.skipQuotedName()
+		return QuotedName
 	case c == '\'':
-		l.string(l.Conforming == Escapes)
+		l.skipString(l.ConformingStrings == ConformingOff)
 		return String
-	case traits[c]&digit != 0, c == '.' && traits[next]&digit != 0:
-		l.number(start)
+	case charClasses[c]&digit != 0, c == '.' && charClasses[next]&digit != 0:
+		l.skipNumber(start)
 		return Number
-	case c == '$' && traits[next]&digit != 0:
-		l.junk(over(l.text, l.at, digit))
+	case c == '$' && charClasses[next]&digit != 0:
+		l.skipTrailingJunk(skipClass(l.text, l.pos, digit))
 		return Parameter
-	case c == '$' && l.dollarQuoted(start):
+	case c == '$' && l.skipDollarQuoted(start):
 		return String
 	case c == '-' && next == '-':
-		l.at = lineEnd(l.text, start)
+		l.pos = lineEnd(l.text, start)
 		return Comment
 	case c == '/' && next == '*':
-		l.comment()
+		l.skipBlockComment()
 		return Comment
-	case traits[c]&operator != 0:
-		l.operator(start)
+	case charClasses[c]&operator != 0:
+		l.skipOperator(start)
 		return Operator
 	case c == ':' && next == ':':
-		l.at++
+		l.pos++
 		return Cast
 	}
-	return Mark
+	return Punctuation
 }
 
-// prefixed goes on behind the letters and digits of a word, which may be the prefix of a string or a name.
-func (l *Lexer) prefixed(start int) Class {
-	if l.text[l.at] == '$' {
-		l.at = over(l.text, l.at, inWord)
-		l.Unsure = l.Unsure || !ascii(l.text[start:l.at]) // 81 B0 of SHIFT_JIS_2004 becomes ~, behind which a dollar quote can begin
+// scanWordOrPrefixedLiteral finishes a token whose leading letters and digits have been consumed, and returns its class. The token may be a
+// word, or a string or quoted name with a prefix such as E or U&.
+func (l *Lexer) scanWordOrPrefixedLiteral(start int) TokenClass {
+	if l.text[l.pos] == '$' {
+		l.pos = skipClass(l.text, l.pos, inWord)
+		l.Ambiguous = l.Ambiguous || !isASCIIText(l.text[start:l.pos]) // 81 B0 of SHIFT_JIS_2004 becomes ~, after which a dollar quote can begin
 	}
-	prefix, next, behind := l.text[start]|0x20, l.byteAt(l.at), l.byteAt(l.at+1)
+	prefix, next, behind := l.text[start]|0x20, l.byteAt(l.pos), l.byteAt(l.pos+1)
 	switch {
-	case l.text[l.at-1] >= 0x80:
-		l.Unsure = l.Unsure || traits[next]&trailing != 0 // the word may go on
-	case l.at-start > 1:
+	case l.text[l.pos-1] >= 0x80:
+		l.Ambiguous = l.Ambiguous || charClasses[next]&multibyteTail != 0 // the word may go on
+	case l.pos-start > 1:
 	case next == '\'' && (prefix == 'e' || prefix == 'b' || prefix == 'x' || prefix == 'n'):
-		l.at++
-		l.string(prefix == 'e' || prefix == 'n' && l.Conforming == Escapes)
+		l.pos++
+		l.skipString(prefix == 'e' || prefix == 'n' && l.ConformingStrings == ConformingOff)
 		return String
 	case prefix == 'u' && next == '&' && behind == '\'':
-		l.at += 2
-		l.string(false)
-		l.escapeClause()
+		l.pos += 2
+		l.skipString(false)
+		l.skipUescapeClause()
 		return String
 	case prefix == 'u' && next == '&' && behind == '"':
-		l.at += 2
-		l.name()
-		l.escapeClause()
-		return Quoted
+		l.pos += 2
+		l.skipQuotedName()
+		l.skipUescapeClause()
+		return QuotedName
 	}
 	return Word
 }
 
-// escapeClause passes over the UESCAPE 'c' that may follow.
-func (l *Lexer) escapeClause() {
+// skipUescapeClause consumes the clause UESCAPE 'c', if it comes next.
+func (l *Lexer) skipUescapeClause() {
 	const word = "uescape"
-	at := l.gap(l.at)
-	if end := over(l.text, at, inWord); !is(l.text[at:end], word) {
+	at := l.endOfSpaceAndComments(l.pos)
+	if end := skipClass(l.text, at, inWord); !equalsLower(l.text[at:end], word) {
 		return
 	}
-	at = l.gap(at + len(word))
+	at = l.endOfSpaceAndComments(at + len(word))
 	if l.byteAt(at) == '\'' && l.byteAt(at+2) == '\'' && l.byteAt(at+1) != '\'' && l.byteAt(at+3) != '\'' {
-		l.at = at + 3
+		l.pos = at + 3
 	} else {
-		l.Unsure = true
+		l.Ambiguous = true
 	}
 }
 
-// gap is where the white space and comments from at on end.
-func (l *Lexer) gap(at int) int {
+// endOfSpaceAndComments returns the offset after the white space and comments that begin at offset at.
+func (l *Lexer) endOfSpaceAndComments(at int) int {
 	for {
-		switch at = over(l.text, at, white); {
+		at = skipClass(l.text, at, whitespace)
+		switch {
 		case l.byteAt(at) == '-' && l.byteAt(at+1) == '-':
 			at = lineEnd(l.text, at)
 		case l.byteAt(at) == '/' && l.byteAt(at+1) == '*':
-			ahead := Lexer{text: l.text, at: at + 1}
-			ahead.comment()
-			at = ahead.at
+			ahead := Lexer{text: l.text, pos: at + 1}
+			ahead.skipBlockComment()
+			at = ahead.pos
 		default:
 			return at
 		}
@@ -279,103 +285,110 @@ func lineEnd(text []byte, at int) int {
 	return at
 }
 
-// past goes behind the next c; false if the text ends before.
-func (l *Lexer) past(c byte) bool {
-	n := bytes.IndexByte(l.text[l.at:], c)
+// skipPastByte advances to just after the next occurrence of c. If the text ends first, it sets Unterminated and Ambiguous, and returns
+// false.
+func (l *Lexer) skipPastByte(c byte) bool {
+	n := bytes.IndexByte(l.text[l.pos:], c)
 	if n < 0 {
-		l.at, l.Unsure, l.Broken = len(l.text), true, true
+		l.pos = len(l.text)
+		l.Ambiguous = true
+		l.Unterminated = true
 		return false
 	}
-	l.at += n + 1
+	l.pos += n + 1
 	return true
 }
 
-// comment passes over one, which may hold others, from its first asterisk on.
-func (l *Lexer) comment() {
-	l.at++
-	for depth, from := 1, l.at; depth > 0 && l.past('*'); from = l.at {
-		if l.at-2 >= from && l.text[l.at-2] == '/' {
+// skipBlockComment consumes a block comment, including nested comments. The lexer must be at the comment's first asterisk.
+func (l *Lexer) skipBlockComment() {
+	l.pos++
+	for depth, from := 1, l.pos; depth > 0 && l.skipPastByte('*'); from = l.pos {
+		if l.pos-2 >= from && l.text[l.pos-2] == '/' {
 			depth++
-		} else if l.byteAt(l.at) == '/' {
+		} else if l.byteAt(l.pos) == '/' {
 			depth--
-			l.at++
+			l.pos++
 		}
 	}
 }
 
-func (l *Lexer) name() {
-	for l.past('"') && l.byteAt(l.at) == '"' {
-		l.at++
+func (l *Lexer) skipQuotedName() {
+	for l.skipPastByte('"') && l.byteAt(l.pos) == '"' {
+		l.pos++
 	}
 }
 
-// string passes over one from behind its first quote. Only the backslashes right in front of a quote have a say in where it ends.
-// Without escapes, standard_conforming_strings decides what they mean. Behind a byte beyond ASCII the first may be part of a character,
-// and the character 81 5F of SHIFT_JIS_2004 becomes one.
-func (l *Lexer) string(escapes bool) {
-	for l.past('\'') {
-		before := l.at - 2
+// skipString consumes the rest of a string, starting after its opening quote. escapes is set if backslashes are known to escape. Otherwise
+// standard_conforming_strings decides what they mean.
+//
+// Only the backslashes directly before a quote affect where the string ends. The encoding can make them ambiguous in two ways. After a
+// non-ASCII byte, the first backslash may be part of a multibyte character. And the character 81 5F of SHIFT_JIS_2004 is converted to a
+// backslash.
+func (l *Lexer) skipString(escapes bool) {
+	for l.skipPastByte('\'') {
+		before := l.pos - 2
 		for l.text[before] == '\\' {
 			before--
 		}
-		n := l.at - 2 - before
-		if n > 0 && l.text[before] >= 0x80 || n%2 == 1 && !escapes && l.Conforming == Undecided || l.text[before] == '_' && l.byteAt(before-1) == 0x81 {
-			l.Unsure = true
+		n := l.pos - 2 - before
+		if n > 0 && l.text[before] >= 0x80 || n%2 == 1 && !escapes && l.ConformingStrings == ConformingUnknown || l.text[before] == '_' && l.byteAt(before-1) == 0x81 {
+			l.Ambiguous = true
 		}
 		switch {
 		case n%2 == 1 && escapes:
-		case l.byteAt(l.at) == '\'':
-			l.at++
-		case !l.continues():
+		case l.byteAt(l.pos) == '\'':
+			l.pos++
+		case !l.skipStringContinuation():
 			return
 		}
 	}
 }
 
-// continues goes behind the quote with which a string goes on in another line, if it does.
-func (l *Lexer) continues() bool {
-	for at, newline := l.at, false; ; at++ {
+// skipStringContinuation reports whether the string that has just ended continues on a later line. If so, it advances past the opening
+// quote of the continuation.
+func (l *Lexer) skipStringContinuation() bool {
+	for at, newline := l.pos, false; ; at++ {
 		switch c := l.byteAt(at); {
 		case c == '\n', c == '\r':
 			newline = true
 		case c == '-' && l.byteAt(at+1) == '-':
 			at = lineEnd(l.text, at) - 1
 		case c == '\'' && newline:
-			l.at = at + 1
+			l.pos = at + 1
 			return true
-		case traits[c]&white == 0:
+		case charClasses[c]&whitespace == 0:
 			return false
 		}
 	}
 }
 
-// dollarQuoted passes over a string in dollar quotes; false if none begins at start.
-func (l *Lexer) dollarQuoted(start int) bool {
-	end := over(l.text, l.at, letter|digit)
+// skipDollarQuoted consumes a dollar-quoted string. It returns false if no such string begins at start.
+func (l *Lexer) skipDollarQuoted(start int) bool {
+	end := skipClass(l.text, l.pos, letter|digit)
 	if l.byteAt(end) != '$' {
 		return false
 	}
 	tag := l.text[start : end+1]
-	l.Unsure = l.Unsure || !ascii(tag) // an encoding may have two codes for one character
-	for l.at = end + 1; l.past('$'); {
-		if bytes.HasPrefix(l.text[l.at-1:], tag) {
-			l.at += len(tag) - 1
+	l.Ambiguous = l.Ambiguous || !isASCIIText(tag) // an encoding may have two codes for one character
+	for l.pos = end + 1; l.skipPastByte('$'); {
+		if bytes.HasPrefix(l.text[l.pos-1:], tag) {
+			l.pos += len(tag) - 1
 			break
 		}
 	}
 	return true
 }
 
-func (l *Lexer) number(start int) {
+func (l *Lexer) skipNumber(start int) {
 	digits := func(at int) int {
-		for at = over(l.text, at, digit); l.byteAt(at) == '_' && traits[l.byteAt(at+1)]&digit != 0; {
-			at = over(l.text, at+1, digit)
+		for at = skipClass(l.text, at, digit); l.byteAt(at) == '_' && charClasses[l.byteAt(at+1)]&digit != 0; {
+			at = skipClass(l.text, at+1, digit)
 		}
 		return at
 	}
 	at := digits(start)
 	if base := l.byteAt(at) | 0x20; at == start+1 && l.text[start] == '0' && (base == 'x' || base == 'o' || base == 'b') {
-		for at++; hexDigit(l.byteAt(at)) >= 0 || l.byteAt(at) == '_'; {
+		for at++; hexDigitValue(l.byteAt(at)) >= 0 || l.byteAt(at) == '_'; {
 			at++
 		}
 	} else if l.byteAt(at) == '.' && l.byteAt(at+1) != '.' {
@@ -385,32 +398,33 @@ func (l *Lexer) number(start int) {
 		if c := l.byteAt(exponent); c == '+' || c == '-' {
 			exponent++
 		}
-		if traits[l.byteAt(exponent)]&digit != 0 {
+		if charClasses[l.byteAt(exponent)]&digit != 0 {
 			at = digits(exponent)
 		}
 	}
-	l.junk(at)
+	l.skipTrailingJunk(at)
 }
 
-// junk ends a number or parameter at at. PostgreSQL 15 refuses a word right behind one, and earlier versions read it (SELECT 1into t).
-func (l *Lexer) junk(at int) {
-	l.at = over(l.text, at, inWord)
-	l.Unsure = l.Unsure || l.at > at
+// skipTrailingJunk ends a number or parameter whose digits end at offset at. A word that follows without a space is consumed too, and makes
+// the text Ambiguous: PostgreSQL 15 refuses such a word, but earlier versions accept it (SELECT 1into t).
+func (l *Lexer) skipTrailingJunk(at int) {
+	l.pos = skipClass(l.text, at, inWord)
+	l.Ambiguous = l.Ambiguous || l.pos > at
 }
 
-func (l *Lexer) operator(start int) {
-	all := traits[l.text[start]]
-	for ; traits[l.byteAt(l.at)]&operator != 0; l.at++ {
-		if c, next := l.text[l.at], l.byteAt(l.at+1); c == '-' && next == '-' || c == '/' && next == '*' {
+func (l *Lexer) skipOperator(start int) {
+	all := charClasses[l.text[start]]
+	for ; charClasses[l.byteAt(l.pos)]&operator != 0; l.pos++ {
+		if c, next := l.text[l.pos], l.byteAt(l.pos+1); c == '-' && next == '-' || c == '/' && next == '*' {
 			break
 		}
-		all |= traits[l.text[l.at]]
+		all |= charClasses[l.text[l.pos]]
 	}
-	if l.at-start > MaxName { // to cut it sign by sign would take quadratic time
-		l.Unsure = true
+	if l.pos-start > MaxNameBytes { // splitting it character by character would take quadratic time
+		l.Ambiguous = true
 		return
 	}
-	for all&unusual == 0 && l.at-start > 1 && (l.text[l.at-1] == '+' || l.text[l.at-1] == '-') {
-		l.at--
+	for all&nonSQLOperator == 0 && l.pos-start > 1 && (l.text[l.pos-1] == '+' || l.text[l.pos-1] == '-') {
+		l.pos--
 	}
 }

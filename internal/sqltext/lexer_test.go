@@ -9,14 +9,14 @@ import (
 // tokens spells each with a letter for its class. The first that is unsure has a question mark.
 func tokens(sql string) string {
 	var all []string
-	l := Lex([]byte(sql))
-	for sure := true; ; sure = !l.Unsure {
-		t := l.Any()
-		if t.Class == End {
+	l := NewLexer([]byte(sql))
+	for sure := true; ; sure = !l.Ambiguous {
+		t := l.NextWithComments()
+		if t.Class == EndOfText {
 			return strings.Join(all, " ")
 		}
 		all = append(all, fmt.Sprintf("%c:%s", " wqsnpomtc"[t.Class], l.Bytes(t)))
-		if sure && l.Unsure {
+		if sure && l.Ambiguous {
 			return strings.Join(all, " ") + "?"
 		}
 	}
@@ -58,18 +58,18 @@ func TestTokens(t *testing.T) {
 }
 
 func TestNamesAndValues(t *testing.T) {
-	long := strings.Repeat("a", MaxName-1)
+	long := strings.Repeat("a", MaxNameBytes-1)
 	for sql, want := range map[string]string{
 		"Set_ConfigAZ": "set_configaz", `"A""b"`: `A"b`, `"@AZ["`: "@AZ[", `U&"s\0065t\+00005f\\"`: `set_\`, `u&"a!0062\" UESCAPE '!'`: `ab\`, "!=": "<>", "@>": "@>",
 		`U&"\D83D\DE00"`: "😀", "ÄB": "Äb", long + "BC": long + "b", `"` + long + `é"`: long,
 		`'a''\n'`: `a'\n`, `E'\x41\101\u0041\n\'\q'`: "AAA\n'q", "'a' --'\n'b'": "ab", "$x$a$$x$": "a$", `U&'a\002eb'`: "a.b",
 	} {
-		l := Lex([]byte(sql))
+		l := NewLexer([]byte(sql))
 		token := l.Next()
 		got := l.Identifier(token)
 		if token.Class == String {
-			got = string(l.AppendValue(nil, token))
-		} else if h, _ := l.Hash(token); h != HashOf(want) {
+			got = string(l.AppendUnquoted(nil, token))
+		} else if h, _ := l.Hash(token); h != HashName(want) {
 			t.Errorf("%s has another hash than %s", sql, want)
 		}
 		if got != want {
@@ -84,20 +84,20 @@ func FuzzLexer(f *testing.F) {
 		f.Add([]byte(sql))
 	}
 	f.Fuzz(func(t *testing.T, sql []byte) {
-		l := Lex(sql)
+		l := NewLexer(sql)
 		for at := 0; ; {
-			token := l.Any()
-			if token.Start != over(l.Text(), at, white) || (token.Class == End) != (token.End == token.Start) || l.Broken && !l.Unsure {
+			token := l.NextWithComments()
+			if token.Start != skipClass(l.Text(), at, whitespace) || (token.Class == EndOfText) != (token.End == token.Start) || l.Unterminated && !l.Ambiguous {
 				t.Fatalf("%q: %+v behind %d", sql, token, at)
 			}
-			if at = token.End; token.Class == End {
+			if at = token.End; token.Class == EndOfText {
 				return
 			}
 			name := l.Identifier(token)
-			if h, _ := l.Hash(token); h != HashOf(name) || len(name) > MaxName {
+			if h, _ := l.Hash(token); h != HashName(name) || len(name) > MaxNameBytes {
 				t.Fatalf("%q: %+v is %q", sql, token, name)
 			}
-			l.AppendValue(nil, token)
+			l.AppendUnquoted(nil, token)
 		}
 	})
 }

@@ -1,33 +1,33 @@
 package sqltext
 
-// Ping is a way in which pools check a connection.
-type Ping uint8
+// PingKind classifies the statements that connection pools send to check a connection.
+type PingKind uint8
 
 const (
-	// NoPing is any other text.
-	NoPing Ping = iota
+	// NoPing is a text that is not a ping.
+	NoPing PingKind = iota
 	// EmptyPing has no statement at all.
 	EmptyPing
-	// SelectOne is SELECT 1, which applications also send themselves.
-	SelectOne
+	// SelectOnePing is SELECT 1, which applications also send themselves.
+	SelectOnePing
 )
 
-// PingOf says which kind of ping a text is. It may have comments.
-func PingOf(text []byte) Ping {
+// ClassifyPing says which kind of ping a text is. It may have comments.
+func ClassifyPing(text []byte) PingKind {
 	ping := EmptyPing
-	l := Lex(text)
+	l := NewLexer(text)
 	t := l.Next()
 	if l.Is(t, "select") {
 		if string(l.Bytes(l.Next())) != "1" {
 			return NoPing
 		}
-		ping = SelectOne
+		ping = SelectOnePing
 		t = l.Next()
 	}
-	for t.Sign == ';' {
+	for t.Char == ';' {
 		t = l.Next()
 	}
-	if t.Class != End || l.Broken {
+	if t.Class != EndOfText || l.Unterminated {
 		return NoPing
 	}
 	return ping

@@ -7,22 +7,28 @@ import (
 	"fencepost/internal/safetext"
 )
 
-// Shape takes the next statement and returns its shape, 0 if there is none. That is the same for statements that differ only in constants and
-// parameters, generated names, comments, case and white space, the number of rows behind VALUES, and the length of an IN list or ARRAY that begins with a
-// constant. Every semicolon ends one, and none follows one that is not certain. It allocates nothing. cut: the text is the beginning of a longer one.
-func (l *Lexer) Shape(cut bool) Hash {
-	s := shaper{Lexer: *l}
-	s.run(cut)
+// NextShapeHash consumes the next statement and returns the hash of its shape, or 0 if no statement is left. Statements have the same shape
+// if they differ only in constants, parameters, generated names, comments, case, white space, the number of rows after VALUES, and the
+// length of an IN list or ARRAY that begins with a constant.
+//
+// Every semicolon ends a statement. No further statement is returned after an ambiguous one. isTruncated must be set if the text is only
+// the beginning of a longer text. NextShapeHash does not allocate.
+func (l *Lexer) NextShapeHash(isTruncated bool) Hash {
+	s := shapeBuilder{Lexer: *l}
+	s.run(isTruncated)
 	*l = s.Lexer
 	return s.hash
 }
 
-// ShapeText spells the next Shape in at most limit bytes of printable UTF-8, with ? for each constant and ... for what is left out. That is all
-// from the first token on that is not certain, and from the PASSWORD of a CREATE or ALTER on, however that is quoted. Where quotes do
-// not pair, only the first word is kept. A constant without quotes or in double ones passes for a name; a server refuses nearly all such texts.
-func (l *Lexer) ShapeText(cut bool, limit int) string {
-	s := shaper{Lexer: *l, limit: limit + 1}
-	s.run(cut)
+// NextShapeText consumes the next statement and returns its shape (see NextShapeHash) as at most limit bytes of printable UTF-8. Each
+// constant becomes ?, and "..." stands for omitted text.
+//
+// It omits everything from the first ambiguous token on. It also omits everything after the word PASSWORD in a CREATE or ALTER, however the
+// password is quoted. If the quotes do not pair up, only the first word is kept. A constant without quotes or in double quotes is mistaken
+// for a name, but a server refuses nearly all such texts.
+func (l *Lexer) NextShapeText(isTruncated bool, limit int) string {
+	s := shapeBuilder{Lexer: *l, limit: limit + 1}
+	s.run(isTruncated)
 	*l = s.Lexer
 	out := strings.Map(func(c rune) rune {
 		if safetext.IsUnsafe(c) {
@@ -33,141 +39,150 @@ func (l *Lexer) ShapeText(cut bool, limit int) string {
 	if len(out) <= limit {
 		return out
 	}
-	end := more[:min(len(more), max(limit, 0))]
+	end := ellipsis[:min(len(ellipsis), max(limit, 0))]
 	return strings.ToValidUTF8(out[:max(limit, 0)-len(end)], "") + end
 }
 
-const more = "..."
+const ellipsis = "..."
 
-type shaper struct {
+// shapeBuilder computes the shape of one statement: its hash, and its text if limit is above 0.
+type shapeBuilder struct {
 	Lexer
 	hash  Hash
 	out   []byte
-	limit int // of out
+	limit int // out stops growing once it has reached this length
 
-	last   Token // that was put; End for a constant
-	word   Hash  // of last, if it is a Word
-	broken bool
-	// afterCurrentOf says that the next name is that of a cursor.
+	last              Token // the last token emitted; the zero Token for a constant
+	lastWordHash      Hash  // the Hash of last if it is a Word, otherwise 0
+	hasUnpairedQuotes bool
+	// afterCurrentOf is set after the words CURRENT OF, which are followed by the name of a cursor.
 	afterCurrentOf bool
 }
 
 // The words that matter to a shape.
 var (
-	wordIn, wordArray, wordValues = HashOf("in"), HashOf("array"), HashOf("values")
-	wordTrue, wordFalse, wordNull = HashOf("true"), HashOf("false"), HashOf("null")
-	wordIs, wordNot               = HashOf("is"), HashOf("not")
+	wordIn, wordArray, wordValues = HashName("in"), HashName("array"), HashName("values")
+	wordTrue, wordFalse, wordNull = HashName("true"), HashName("false"), HashName("null")
+	wordIs, wordNot               = HashName("is"), HashName("not")
 
-	// beforeValues are followed by an expression: a minus behind one is a sign, and a parenthesis no call.
-	beforeValues = keywords(`select where and or not in between when then else limit offset values on using as from join by having set exists
+	// wordsBeforeExpressions are the keywords that an expression follows. After such a keyword, a minus is a sign, and a parenthesis does
+	// not begin a function call.
+	wordsBeforeExpressions = wordSet(`select where and or not in between when then else limit offset values on using as from join by having set exists
 		returning like union all over filter conflict`)
 )
 
-// heads are the first words of statements, beside those that are lookedInto.
-var heads = keywords(`create drop set reset discard call do prepare execute deallocate declare close listen unlisten load`)
+// sessionCommands and sessionNeutralCommands together are the words that can begin a statement. This set has those whose statement may
+// change the session.
+var sessionCommands = wordSet(`create drop set reset discard call do prepare execute deallocate declare close listen unlisten load`)
 
-func (s *shaper) run(cut bool) {
-	head := s.take()
-	for head.Sign == ';' {
-		head = s.take()
+func (s *shapeBuilder) run(isTruncated bool) {
+	head := s.nextUnambiguous()
+	for head.Char == ';' {
+		head = s.nextUnambiguous()
 	}
-	if head.Class == End {
+	if head.Class == EndOfText {
 		return
 	}
-	if head.Sign != '(' && !selects(s.text[head.Start:]) && !s.among(head, lookedInto) && !s.among(head, heads) { // perhaps the rest of a string
-		s.Unsure = true
-		s.put(Token{}, more)
+	if head.Char != '(' && !startsWithSelect(s.text[head.Start:]) && !s.isInWordSet(head, sessionNeutralCommands) && !s.isInWordSet(head, sessionCommands) { // perhaps the rest of a string
+		s.Ambiguous = true
+		s.emitToken(Token{}, ellipsis)
 		return
 	}
-	s.statement(head)
-	if s.Unsure || cut && s.at == len(s.text) && s.text[s.at-1] != ';' {
-		for s.Any().Class != End {
+	s.emitStatement(head)
+	if s.Ambiguous || isTruncated && s.pos == len(s.text) && s.text[s.pos-1] != ';' {
+		for s.NextWithComments().Class != EndOfText {
 		}
-	} else if !s.broken {
+	} else if !s.hasUnpairedQuotes {
 		return
 	}
-	if s.broken || s.Broken && !cut {
-		*s = shaper{Lexer: s.Lexer, limit: s.limit}
-		s.name(head)
+	if s.hasUnpairedQuotes || s.Unterminated && !isTruncated {
+		*s = shapeBuilder{Lexer: s.Lexer, limit: s.limit}
+		s.emitName(head)
 	}
-	s.Unsure = true
-	s.put(Token{}, more)
+	s.Ambiguous = true
+	s.emitToken(Token{}, ellipsis)
 }
 
-// take is Next, but End from the first token on that is not certain.
-func (s *shaper) take() Token {
-	if s.Unsure {
+// nextUnambiguous is like Next, but returns EndOfText from the first token on that a server may end at another place than the Lexer does
+// (Lexer.Ambiguous).
+func (s *shapeBuilder) nextUnambiguous() Token {
+	if s.Ambiguous {
 		return Token{}
 	}
 	t := s.Next()
-	if t.Class == String && traits[s.byteAt(t.End)]&inWord != 0 { // as in 'it's a dog's life'
-		s.broken = true
+	if t.Class == String && charClasses[s.byteAt(t.End)]&inWord != 0 { // as in 'it's a dog's life'
+		s.hasUnpairedQuotes = true
 	}
-	if s.Unsure {
+	if s.Ambiguous {
 		return Token{}
 	}
 	return t
 }
 
-// statement puts one that begins with t, and takes its semicolon.
-func (s *shaper) statement(t Token) {
+// emitStatement adds the statement that begins with t to the shape, and consumes its semicolon.
+func (s *shapeBuilder) emitStatement(t Token) {
 	head := t
-	isSelect := selects(s.text[t.Start:])
+	isSelect := startsWithSelect(s.text[t.Start:])
 	hasCursor := !isSelect && s.Is(head, "declare", "fetch", "move", "close")
 	utility := !isSelect && s.Is(head, "set", "create", "alter", "savepoint", "release", "rollback", "deallocate")
-	// One bit for each depth, the present one lowest: the brackets hold a list, a constant was put in them, they are a row of VALUES.
+	// These are bit stacks, with one bit for each level of brackets and the current level lowest. A bit in lists means that the brackets
+	// hold an IN list or an array, in constant that a constant was emitted inside them, and in rows that they are a row of VALUES.
 	var lists, constant, rows uint64
-	for sets := false; !t.Ends(); t = s.take() {
+	for sets := false; !t.EndsStatement(); t = s.nextUnambiguous() {
 		switch {
-		case hasCursor && t.IsName() && s.isCursor(head, t), s.afterCurrentOf:
+		case hasCursor && t.IsName() && s.isCursorName(head, t), s.afterCurrentOf:
 			s.afterCurrentOf = false
-			s.put(Token{}, "?")
+			s.emitToken(Token{}, "?")
 		case t.IsName():
-			if s.name(t) {
+			if s.emitName(t) {
 				constant = ^uint64(0)
 			}
 		case t.Class == String, t.Class == Number, t.Class == Parameter:
-			s.put(Token{}, "?")
+			s.emitToken(Token{}, "?")
 			constant = ^uint64(0)
-		case (t.Sign == '-' || t.Sign == '+') && s.expectsValue() && s.Peek().Class == Number:
-		case t.Sign == '(', t.Sign == '[':
+		case (t.Char == '-' || t.Char == '+') && s.expectsValue() && s.Peek().Class == Number:
+		case t.Char == '(', t.Char == '[':
 			lists, constant, rows = lists<<1, constant<<1, rows<<1
-			if s.word == wordValues {
+			if s.lastWordHash == wordValues {
 				rows |= 1
-			} else if s.word == wordIn && !s.Is(s.Peek(), "select", "with", "table") || t.Sign == '[' && (s.word == wordArray || s.last.Sign == '[') {
+			} else if s.lastWordHash == wordIn && !s.Is(s.Peek(), "select", "with", "table") || t.Char == '[' && (s.lastWordHash == wordArray || s.last.Char == '[') {
 				lists |= 1
 			}
-			s.put(t, "")
-		case t.Sign == ',' && lists&constant&1 != 0:
-			if t = s.closing(); t.Ends() {
+			s.emitToken(t, "")
+		case t.Char == ',' && lists&constant&1 != 0:
+			t = s.skipToClosingBracket()
+			if t.EndsStatement() {
 				return
 			}
 			fallthrough
-		case t.Sign == ')', t.Sign == ']':
-			s.put(t, "")
-			if rows&1 != 0 && !s.passRows() {
+		case t.Char == ')', t.Char == ']':
+			s.emitToken(t, "")
+			if rows&1 != 0 && !s.skipValuesRows() {
 				return
 			}
 			lists, constant, rows = lists>>1, constant>>1, rows>>1
 		default:
-			s.put(t, "")
+			s.emitToken(t, "")
 		}
 		if utility {
-			if sets = sets || s.Is(t, "set"); s.hides(head, t, sets) {
+			sets = sets || s.Is(t, "set")
+			if s.maskUtilityArguments(head, t, sets) {
 				return
 			}
 		}
 	}
 }
 
-// hides puts a ? for all behind t in a utility statement, if that may be a constant without quotes or a name that drivers count up.
-func (s *shaper) hides(head, t Token, sets bool) bool {
+// maskUtilityArguments keeps the rest of a utility statement, after the token t, out of the shape. It does so if the rest may be an
+// unquoted constant, such as the value in a SET, or a name that drivers number, such as a savepoint's. It reports whether it has hidden the
+// rest. sets is true once the statement has had the word SET.
+func (s *shapeBuilder) maskUtilityArguments(head, t Token, sets bool) bool {
 	switch {
 	case s.Is(t, "password"):
-		s.Unsure = true // a semicolon may be part of it
-	case sets && (t.Sign == '=' || s.Is(t, "to")), t == head && s.Is(t, "savepoint", "release", "deallocate"), s.Is(head, "rollback") && s.Is(t, "to"):
-		s.put(Token{}, "?")
-		for !s.take().Ends() {
+		s.Ambiguous = true // a semicolon may be part of the password
+	case sets && (t.Char == '=' || s.Is(t, "to")), t == head && s.Is(t, "savepoint", "release", "deallocate"), s.Is(head, "rollback") && s.Is(t, "to"):
+		s.emitToken(Token{}, "?")
+		for !s.nextUnambiguous().EndsStatement() {
 		}
 	default:
 		return false
@@ -175,75 +190,82 @@ func (s *shaper) hides(head, t Token, sets bool) bool {
 	return true
 }
 
-func (s *shaper) expectsValue() bool {
-	return s.last.Class == Operator || s.last.Sign == '(' || s.last.Sign == '[' || s.last.Sign == ',' || s.among(s.last, beforeValues)
+func (s *shapeBuilder) expectsValue() bool {
+	return s.last.Class == Operator || s.last.Char == '(' || s.last.Char == '[' || s.last.Char == ',' || s.isInWordSet(s.last, wordsBeforeExpressions)
 }
 
-// closing passes over all up to the bracket that closes the present one, or the end of the statement, and returns that.
-func (s *shaper) closing() Token {
+// skipToClosingBracket skips to the bracket that closes the current level, or to the end of the statement, and returns that token.
+func (s *shapeBuilder) skipToClosingBracket() Token {
 	for depth := 0; ; {
-		switch t := s.take(); {
-		case t.Sign == '(', t.Sign == '[':
+		switch t := s.nextUnambiguous(); {
+		case t.Char == '(', t.Char == '[':
 			depth++
-		case t.Ends(), depth == 0 && (t.Sign == ')' || t.Sign == ']'):
+		case t.EndsStatement(), depth == 0 && (t.Char == ')' || t.Char == ']'):
 			return t
-		case t.Sign == ')', t.Sign == ']':
+		case t.Char == ')', t.Char == ']':
 			depth--
 		}
 	}
 }
 
-// passRows passes over further rows of VALUES; false if the statement ends in one.
-func (s *shaper) passRows() bool {
-	for ahead := s.Lexer; ahead.Next().Sign == ',' && ahead.Next().Sign == '('; ahead = s.Lexer {
-		if s.Lexer = ahead; s.closing().Ends() {
+// skipValuesRows skips the remaining rows of a VALUES list. It returns false if the statement ends inside a row.
+func (s *shapeBuilder) skipValuesRows() bool {
+	for ahead := s.Lexer; ahead.Next().Char == ',' && ahead.Next().Char == '('; ahead = s.Lexer {
+		s.Lexer = ahead
+		if s.skipToClosingBracket().EndsStatement() {
 			return false
 		}
 	}
 	return true
 }
 
-// name puts a name or keyword, and reports whether it is a constant.
-func (s *shaper) name(t Token) (constant bool) {
+// emitName adds a name or keyword to the shape, and reports whether it was one of the constants TRUE, FALSE and NULL.
+func (s *shapeBuilder) emitName(t Token) (constant bool) {
 	h, _ := s.Hash(t)
-	if t.Class == Word && (h == wordTrue || h == wordFalse || h == wordNull) && s.word != wordIs && s.word != wordNot {
-		s.put(Token{}, "?")
+	if t.Class == Word && (h == wordTrue || h == wordFalse || h == wordNull) && s.lastWordHash != wordIs && s.lastWordHash != wordNot {
+		s.emitToken(Token{}, "?")
 		return true
 	}
-	if s.putGenerated(t) {
+	if s.emitIfGeneratedName(t) {
 		return false
 	}
-	s.afterCurrentOf = h == wordOf && s.word == wordCurrent
-	s.spell(t, "")
-	if s.hash, s.last, s.word = s.hash.with(uint64(h)+uint64(t.Class)), t, h; t.Class != Word {
-		s.word = 0
+	s.afterCurrentOf = h == wordOf && s.lastWordHash == wordCurrent
+	s.appendText(t, "")
+	s.hash = s.hash.mix(uint64(h) + uint64(t.Class))
+	s.last = t
+	s.lastWordHash = h
+	if t.Class != Word {
+		s.lastWordHash = 0
 	}
 	return false
 }
 
-// put adds a token that is no name, or instead in its place.
-func (s *shaper) put(t Token, instead string) {
-	w := uint64(t.Sign) | uint64(len(instead))<<8
-	if t.Sign == 0 && instead == "" {
+// emitToken adds a token that is not a name to the shape. To add a placeholder, pass the zero Token and the placeholder's text.
+func (s *shapeBuilder) emitToken(t Token, instead string) {
+	w := uint64(t.Char) | uint64(len(instead))<<8
+	if t.Char == 0 && instead == "" {
 		h, _ := hash(s.Bytes(t), false)
 		w = uint64(h)
 	}
-	s.spell(t, instead)
-	s.hash, s.last, s.word = s.hash.with(w), t, 0
+	s.appendText(t, instead)
+	s.hash = s.hash.mix(w)
+	s.last = t
+	s.lastWordHash = 0
 }
 
-func (s *shaper) spell(t Token, instead string) {
+func (s *shapeBuilder) appendText(t Token, instead string) {
 	if len(s.out) >= s.limit {
 		return
 	}
-	joins := func(t Token, signs string) bool { return t.Class == Cast || strings.IndexByte(signs, t.Sign) >= 0 }
-	call := t.Sign == '(' && s.last.IsName() && !s.among(s.last, beforeValues)
+	joins := func(t Token, signs string) bool { return t.Class == Cast || strings.IndexByte(signs, t.Char) >= 0 }
+	call := t.Char == '(' && s.last.IsName() && !s.isInWordSet(s.last, wordsBeforeExpressions)
 	if len(s.out) > 0 && !joins(s.last, "([.") && !joins(t, ")[],.;") && !call {
 		s.out = append(s.out, ' ')
 	}
 	from := len(s.out)
 	written := s.Bytes(t)
-	if s.out = append(append(s.out, instead...), written[:min(len(written), s.limit)]...); t.Class == Word {
-		Lower(s.out[from:])
+	s.out = append(append(s.out, instead...), written[:min(len(written), s.limit)]...)
+	if t.Class == Word {
+		LowerInPlace(s.out[from:])
 	}
 }

@@ -46,17 +46,17 @@ var shapes = map[string][]string{
 }
 
 func hashes(text []byte) (all Hash) {
-	l := Lex(text)
-	for h := l.Shape(false); h != 0; h = l.Shape(false) {
-		all = all.with(uint64(h))
+	l := NewLexer(text)
+	for h := l.NextShapeHash(false); h != 0; h = l.NextShapeHash(false) {
+		all = all.mix(uint64(h))
 	}
 	return all
 }
 
 func spelt(text []byte, limit int) string {
 	var all []string
-	l := Lex(text)
-	for s := l.ShapeText(false, limit); s != ""; s = l.ShapeText(false, limit) {
+	l := NewLexer(text)
+	for s := l.NextShapeText(false, limit); s != ""; s = l.NextShapeText(false, limit) {
 		all = append(all, s)
 	}
 	return strings.Join(all, "; ")
@@ -65,8 +65,8 @@ func spelt(text []byte, limit int) string {
 func TestNoCutShowsAConstant(t *testing.T) {
 	const sql = `SELECT a, 'zz''zz', E'\'zz', $q$zz$q$ /* zz */, 77 FROM t`
 	for n := range len(sql) {
-		l := Lex([]byte(sql[:n]))
-		if got := l.ShapeText(true, 100); strings.ContainsAny(got, "z7") || n > 10 && !(strings.HasPrefix(got, "select a,") && strings.HasSuffix(got, more)) {
+		l := NewLexer([]byte(sql[:n]))
+		if got := l.NextShapeText(true, 100); strings.ContainsAny(got, "z7") || n > 10 && !(strings.HasPrefix(got, "select a,") && strings.HasSuffix(got, ellipsis)) {
 			t.Errorf("%s: %s", sql[:n], got)
 		}
 	}
@@ -101,7 +101,7 @@ func FuzzShape(f *testing.F) {
 		f.Add(texts[0], "\x95\\' \\")
 	}
 	f.Fuzz(func(t *testing.T, sql, value string) {
-		if got := new(Lex([]byte(sql))).ShapeText(len(value)%2 == 0, 40); len(got) > 40 || !utf8.ValidString(got) {
+		if got := new(NewLexer([]byte(sql))).NextShapeText(len(value)%2 == 0, 40); len(got) > 40 || !utf8.ValidString(got) {
 			t.Fatalf("%q: %q", sql, got)
 		}
 		value = strings.ReplaceAll(value, "\x00", "") + " secret "

@@ -53,7 +53,7 @@ type Watch struct {
 
 	gaps   atomic.Uint64
 	length atomic.Int64 // of all gaps
-	delays atomic.Pointer[[]Delay]
+	delays atomic.Pointer[[]SchedulingDelay]
 }
 
 // Start begins to watch. Stop ends it.
@@ -69,7 +69,7 @@ func Start(opt Options) *Watch {
 	}
 	w := &Watch{opt: opt, done: make(chan struct{}), over: make(chan struct{})}
 	w.slept = opt.Asleep()
-	guard.Loop(nil, w.run)
+	guard.GoRestartOnPanic(nil, w.run)
 	return w
 }
 
@@ -88,7 +88,7 @@ func (w *Watch) run() {
 		gap := Gap{Asleep: max(nowSlept-w.slept, 0)}
 		gap.Length = now.Sub(last) - w.opt.Interval + gap.Asleep
 		w.slept = nowSlept
-		w.noteDelay(Delay{At: now, Length: gap.Length})
+		w.recordDelay(SchedulingDelay{At: now, Length: gap.Length})
 		if gap.Length > w.opt.Limit {
 			w.gaps.Add(1)
 			w.length.Add(int64(gap.Length))

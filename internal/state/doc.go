@@ -1,9 +1,10 @@
-// Package state knows what PostgreSQL keeps for a session, and what of it can go from one server connection to another. It is pure.
+// Package state describes the state that PostgreSQL keeps for a session, and which of that state can move from one server connection to
+// another. The package is pure.
 //
-// Changes gather what the texts that a client sends may do (sqltext.Report), and say what to look at when the transaction is over. The
-// server is asked then (Question), since only it knows what was rolled back, refused, or done inside of a function. So nothing here
-// follows transactions, savepoints or errors.
+// PossibleChanges collects the effects that a client's statements may have (sqltext.SessionReport). When the transaction is over, it builds
+// an Inspection, which asks the server for the actual state. Only the server knows what was rolled back, refused, or done inside a
+// function. Nothing in this package therefore tracks transactions, savepoints or errors.
 //
-// Settings are the values that a client has, or a server connection was given: equal ones are one and the same. Pins are the
-// state that cannot go to another connection, such as a temporary table.
+// Settings are the values that a client has, or that a server connection was given. They are interned, so equal Settings are identical.
+// Pins are the state that cannot move to another connection, such as a temporary table.
 package state

@@ -126,28 +126,28 @@ func Change(have, want Settings) string {
 		quoteBytes(&b, name)
 		b.WriteString(",NULL,false)")
 	}
-	if _, ok := have.Value(role); ok {
-		reset(role) // to that of the login, which ALTER ROLE may have set
+	if _, ok := have.Value(roleSettingName); ok {
+		reset(roleSettingName) // to that of the login, which ALTER ROLE may have set
 	}
 	wanted := want.List()
 	for _, x := range have.List() {
-		if _, ok := want.Value(x.Name); !ok && x.Name != role {
+		if _, ok := want.Value(x.Name); !ok && x.Name != roleSettingName {
 			reset(x.Name)
 		}
 	}
 	for _, x := range wanted {
 		old, _ := have.Find(x.Name)
 		switch {
-		case x.Name == role, x == old:
+		case x.Name == roleSettingName, x == old:
 		case x.IsReset:
 			reset(x.Name)
 		default:
 			set(x.Name, x.Value)
 		}
 	}
-	if value, ok := want.Value(role); ok {
+	if value, ok := want.Value(roleSettingName); ok {
 		begin(&b)
-		Role(value).writeTaking(&b, false)
+		Role(value).writeSetRoleColumns(&b, false)
 	}
 	return b.String()
 }

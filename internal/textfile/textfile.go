@@ -12,16 +12,16 @@ import (
 	"unicode/utf8"
 )
 
-const mark = "\ufeff"
+const byteOrderMark = "\ufeff"
 
 var (
 	errUTF16 = errors.New("the file is in UTF-16, and cut off or damaged: save it as UTF-8")
 	errUTF32 = errors.New("the file is in UTF-32: save it as UTF-8")
 )
 
-// Read is os.ReadFile, by way of Fetch, and Decode. Errors are *fs.PathError.
+// Read reads a file through ReadOrUseRootCache, and returns the contents as Decode converts them. Errors are *fs.PathError.
 func Read(path string) ([]byte, error) {
-	return ReadWith(path, func(path string) ([]byte, error) { return Fetch(path, os.ReadFile) })
+	return ReadWith(path, func(path string) ([]byte, error) { return ReadOrUseRootCache(path, os.ReadFile) })
 }
 
 // ReadWith is Read with another way to get the file's bytes.
@@ -36,25 +36,26 @@ func ReadWith(path string, read func(path string) ([]byte, error)) ([]byte, erro
 	return data, nil
 }
 
-// Decode returns the contents of a file as UTF8 does, in lines that end with LF or CRLF and begin without a byte order mark: files that
-// were put together with cat have several.
+// Decode converts the contents of a file as ToUTF8 does, and makes every line end with LF or CRLF. It also removes a byte order mark from
+// the start of each line, because files that were joined with cat have several.
 //
-// In a file that has LFs a lone CR may be no line end. It stays where that makes a difference to parsers that split at LF alone, as
-// PostgreSQL's and PgBouncer's do: between quotes, and, if most lines end with LF, in a comment. StrayCR finds it.
+// In a file that has LFs, a lone CR is not always a line end. Decode keeps the CR where converting it would change the result for parsers
+// that split only at LF, as PostgreSQL's and PgBouncer's do: between quotes, and, if most lines end with LF, in a comment. FirstStrayCRLine
+// finds a CR that was kept.
 func Decode(data []byte) ([]byte, error) {
-	data, err := UTF8(data)
+	data, err := ToUTF8(data)
 	if err != nil {
 		return nil, err
 	}
 	if bytes.IndexByte(data, '\r') >= 0 {
-		data = endLines(data)
+		data = convertLoneCRs(data)
 	}
-	return bytes.ReplaceAll(data, []byte("\n"+mark), []byte("\n")), nil
+	return bytes.ReplaceAll(data, []byte("\n"+byteOrderMark), []byte("\n")), nil
 }
 
-// UTF8 returns the contents of a file without its byte order mark, and converts UTF-16. It changes nothing else, also no byte that is
-// not UTF-8, so it suits a file that is one secret. It fails for UTF-32 and for broken UTF-16.
-func UTF8(data []byte) ([]byte, error) {
+// ToUTF8 returns the contents of a file without its byte order mark, and converts UTF-16 to UTF-8. It changes nothing else, not even bytes
+// that are invalid in UTF-8, so it suits a file whose whole contents are a secret. It fails for UTF-32 and for broken UTF-16.
+func ToUTF8(data []byte) ([]byte, error) {
 	if bytes.HasPrefix(data, []byte("\xff\xfe\x00\x00")) || bytes.HasPrefix(data, []byte("\x00\x00\xfe\xff")) {
 		return nil, errUTF32
 	}
@@ -64,27 +65,30 @@ func UTF8(data []byte) ([]byte, error) {
 			return nil, err
 		}
 	}
-	for bytes.HasPrefix(data, []byte(mark)) {
-		data = data[len(mark):]
+	for bytes.HasPrefix(data, []byte(byteOrderMark)) {
+		data = data[len(byteOrderMark):]
 	}
 	return data, nil
 }
 
-// StrayRule is the warning for the line that StrayCR finds.
-const StrayRule = "a CR in a comment or between quotes does not end the line, since other lines end with LF: save the file with one kind of line ends"
+// StrayCRWarning is the warning for the line that FirstStrayCRLine finds.
+const StrayCRWarning = "a CR in a comment or between quotes does not end the line, since other lines end with LF: save the file with one kind of line ends"
 
-// StrayCR returns the number, from 1, of the first line of a decoded text that has a CR before its end; 0 if none has.
-func StrayCR(text []byte) int {
+// FirstStrayCRLine returns the number, counted from 1, of the first line of a decoded text that has a CR before its end. It returns 0 if
+// there is no such line.
+func FirstStrayCRLine(text []byte) int {
 	n := 0
 	for line := range bytes.Lines(text) {
-		if n++; bytes.IndexByte(bytes.TrimRight(line, "\r\n"), '\r') >= 0 {
+		n++
+		if bytes.IndexByte(bytes.TrimRight(line, "\r\n"), '\r') >= 0 {
 			return n
 		}
 	}
 	return 0
 }
 
-// utf16Order is nil for what is not UTF-16. Without a mark it goes by the zero bytes of ASCII characters, which no other text has.
+// utf16Order returns the byte order of UTF-16 data, or nil if data is not UTF-16. Without a byte order mark, it looks for the zero bytes of
+// ASCII characters, which no other text has.
 func utf16Order(data []byte) binary.ByteOrder {
 	switch {
 	case bytes.HasPrefix(data, []byte("\xff\xfe")):
@@ -103,7 +107,7 @@ func utf16Order(data []byte) binary.ByteOrder {
 		}
 	}
 	switch {
-	case max(little, big) <= len(data)/4: // half of the characters
+	case max(little, big) <= len(data)/4: // At most half of the characters are ASCII.
 		return nil
 	case little > big:
 		return binary.LittleEndian
@@ -119,10 +123,12 @@ func fromUTF16(data []byte, order binary.ByteOrder) ([]byte, error) {
 	for ; len(data) > 0; data = data[2:] {
 		r := rune(order.Uint16(data))
 		if utf16.IsSurrogate(r) {
-			if data = data[2:]; len(data) == 0 {
+			data = data[2:]
+			if len(data) == 0 {
 				return nil, errUTF16
 			}
-			if r = utf16.DecodeRune(r, rune(order.Uint16(data))); r == utf8.RuneError {
+			r = utf16.DecodeRune(r, rune(order.Uint16(data)))
+			if r == utf8.RuneError {
 				return nil, errUTF16
 			}
 		}
@@ -131,15 +137,15 @@ func fromUTF16(data []byte, order binary.ByteOrder) ([]byte, error) {
 	return text, nil
 }
 
-// endLines makes an LF of each lone CR that ends a line.
-func endLines(data []byte) []byte {
+// convertLoneCRs returns a copy of data in which each lone CR that ends a line is replaced by LF.
+func convertLoneCRs(data []byte) []byte {
 	feeds := bytes.Count(data, []byte("\n"))
 	mostlyLF := feeds > bytes.Count(data, []byte("\r"))-bytes.Count(data, []byte("\r\n"))
 	text := bytes.Clone(data)
-	var quote byte // that is open
+	var quote byte // the quotation mark that is open, or 0
 	comment, blank, atEnd := false, true, 0
 	for i, c := range data {
-		if c == '\r' && i >= atEnd { // once for a run of them
+		if c == '\r' && i >= atEnd { // computed once for each run of CRs
 			atEnd = len(data) - len(bytes.TrimLeft(data[i:], "\r"))
 		}
 		if c == '\r' && (atEnd == len(data) || data[atEnd] != '\n') && (quote == 0 || feeds == 0) && (!comment || !mostlyLF) {

@@ -27,8 +27,8 @@ func TestDecode(t *testing.T) {
 		{"UTF-16BE without a mark", "\x00a\x00\n", "a\n", 0},
 	} {
 		got, err := Decode([]byte(c.in))
-		if string(got) != c.want || err != nil || StrayCR(got) != c.stray {
-			t.Errorf("%s: %q, %v, stray CR in line %d; want %q, %d", c.name, got, err, StrayCR(got), c.want, c.stray)
+		if string(got) != c.want || err != nil || FirstStrayCRLine(got) != c.stray {
+			t.Errorf("%s: %q, %v, stray CR in line %d; want %q, %d", c.name, got, err, FirstStrayCRLine(got), c.want, c.stray)
 		}
 	}
 	for in, want := range map[string]string{"\xff\xfea": "UTF-16", "\xff\xfe\x3d\xd8": "UTF-16", "\xff\xfe\x3d\xd8a\x00": "UTF-16",
@@ -45,7 +45,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add([]byte("\xff\xfea\x00\r\x00"))
 	f.Fuzz(func(t *testing.T, in []byte) {
 		got, err := Decode(in)
-		for _, odd := range []string{mark, "\xff\xfe", "\xfe\xff", "\x00", "\r"} {
+		for _, odd := range []string{byteOrderMark, "\xff\xfe", "\xfe\xff", "\x00", "\r"} {
 			if strings.Contains(strings.ReplaceAll(string(in), "\r\n", "\n"), odd) {
 				return
 			}

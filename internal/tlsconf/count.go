@@ -39,7 +39,7 @@ func ReasonOf(err error) Reason {
 	switch {
 	case err == nil:
 		return None
-	case errors.As(err, new(*RevokedError)):
+	case errors.As(err, new(*RevocationCheckError)):
 		return Revoked
 	case errors.As(err, &invalid), errors.As(err, new(x509.UnknownAuthorityError)), errors.As(err, new(x509.HostnameError)), errors.As(err, new(x509.CertificateInvalidError)):
 		return Certificate

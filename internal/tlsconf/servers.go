@@ -24,7 +24,7 @@ func (s Settings) ForServers(f Files) (*tls.Config, error) {
 	case s.Mode.Verifies() && authorities == nil:
 		return nil, &Fault{"ca_file", fmt.Errorf("must be set: sslmode %q asks servers for a certificate signed by a CA listed there", s.Mode)}
 	}
-	revoked, err := parseRevocations(f)
+	revoked, err := parseCRLSet(f)
 	if err != nil {
 		return nil, &Fault{"crl_file", err}
 	}
@@ -130,10 +130,10 @@ func (k *Keeper) Secure(ctx context.Context, nc net.Conn, host string, mode Mode
 	}
 	cfg = cfg.Clone()
 	if !cfg.InsecureSkipVerify {
-		verifyAsLibpq(cfg, host)
+		installLibpqHostnameCheck(cfg, host)
 	}
 	cfg.ServerName = host
-	interrupted := guard.AfterDone(ctx, guard.LogOnly, func() { _ = nc.SetDeadline(time.Unix(1, 0)) })
+	interrupted := guard.AfterContextDone(ctx, guard.LogOnly, func() { _ = nc.SetDeadline(time.Unix(1, 0)) })
 	defer interrupted()
 	answer := [1]byte{}
 	if _, err := nc.Write(wire.AppendSSLRequest(nil)); err != nil {

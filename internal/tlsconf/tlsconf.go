@@ -54,7 +54,7 @@ type Settings struct {
 // Files is what Settings name, as read.
 type Files struct {
 	Key, Cert, CRL, More string
-	CA                   *Bundle // shared, and the same while the contents are; nil for none
+	CA                   *CABundle // shared, and the same while the contents are; nil for none
 }
 
 // Fault is something wrong with one of the settings: Key is its name without the side's prefix, such as "cert_file".
@@ -144,7 +144,7 @@ func cause(err error) error {
 }
 
 // base is what both sides have in common. Errors are *Fault.
-func (s Settings) base(f Files) (*tls.Config, *Bundle, error) {
+func (s Settings) base(f Files) (*tls.Config, *CABundle, error) {
 	c := &tls.Config{NextProtos: []string{ALPN}, DynamicRecordSizingDisabled: true}
 	var err error
 	if c.MinVersion, c.MaxVersion, err = Protocols(s.Protocols); err != nil {
@@ -199,7 +199,7 @@ func (s Settings) ForClients(f Files) (*tls.Config, error) {
 	case s.Mode.Verifies() && authorities == nil:
 		return nil, &Fault{"ca_file", fmt.Errorf("must be set: sslmode %q asks clients for a certificate signed by a CA listed there", s.Mode)}
 	}
-	revoked, err := parseRevocations(f)
+	revoked, err := parseCRLSet(f)
 	if err != nil {
 		return nil, &Fault{"crl_file", err}
 	}

@@ -142,7 +142,7 @@ func TestMoreFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	lists, err := parseRevocations(Files{CRL: string(text), CA: &Bundle{}})
+	lists, err := parseCRLSet(Files{CRL: string(text), CA: &CABundle{}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -154,7 +154,7 @@ func TestMoreFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := lists.check(chains[0][0], chains[0][1], time.Now()); ReasonOf(err) != Revoked || !strings.Contains(err.Error(), "there is no list") {
+	if err := lists.checkRevocation(chains[0][0], chains[0][1], time.Now()); ReasonOf(err) != Revoked || !strings.Contains(err.Error(), "there is no list") {
 		t.Error(err)
 	}
 }

@@ -31,7 +31,7 @@ func TestWarnings(t *testing.T) {
 		`no list of "CN=intermediate"`:     {slices.Concat(root.PEM(), ca.PEM()), good},
 	} {
 		f := Files{CA: parseBundle(c.cas), CRL: string(c.lists)}
-		if got := CAWarning(f) + ListWarning(f, now); !strings.Contains(got, want) || (got == "") != (want == "") {
+		if got := MissingRootCAWarning(f) + CRLWarning(f, now); !strings.Contains(got, want) || (got == "") != (want == "") {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}

@@ -29,16 +29,16 @@ func Derived(text string) Context {
 // the zero value if there is none, or if the application does not record that trace.
 func Parent(messages []byte) Context {
 	for {
-		m, hasHeader := request.First(messages)
+		m, hasHeader := request.FirstMessage(messages)
 		if !hasHeader {
 			return Context{}
 		}
-		if m.HasText() {
-			if c, ok := commented(m.Text()); ok {
+		if m.HasSQL() {
+			if c, ok := commented(m.SQLText()); ok {
 				return c
 			}
 		}
-		if !m.IsWhole() {
+		if !m.IsComplete() {
 			return Context{}
 		}
 		messages = messages[m.Len():]
@@ -51,9 +51,9 @@ func commented(sql []byte) (c Context, ok bool) {
 		return c, false
 	}
 	var v []byte
-	for l := sqltext.Lex(sql); !ok; {
-		switch t := l.Any(); t.Class {
-		case sqltext.End:
+	for l := sqltext.NewLexer(sql); !ok; {
+		switch t := l.NextWithComments(); t.Class {
+		case sqltext.EndOfText:
 			return c, false
 		case sqltext.Comment:
 			_, v, ok = bytes.Cut(l.Bytes(t), key)

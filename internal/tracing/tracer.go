@@ -17,7 +17,7 @@ import (
 
 	"fencepost/internal/dns"
 	"fencepost/internal/guard"
-	"fencepost/internal/seldom"
+	"fencepost/internal/loglimit"
 )
 
 const (
@@ -44,7 +44,7 @@ type Tracer struct {
 	sent, dropped atomic.Uint64
 	stop, stopped chan struct{}
 	abort         context.CancelFunc
-	failureLine   seldom.Line // of the goroutine that sends
+	failureLine   loglimit.Limiter // of the goroutine that sends
 }
 
 // Start returns a Tracer that runs until Stop; nil without an endpoint.
@@ -61,7 +61,7 @@ func Start(c Config) *Tracer {
 	t := &Tracer{config: c, queue: make(chan *Span, queued), stop: make(chan struct{}), stopped: make(chan struct{}), abort: abort}
 	guard.Go(guard.LogOnly, func() {
 		defer close(t.stopped)
-		guard.Repeat(t.stop, func() { t.run(ctx) })
+		guard.RunRestartOnPanic(t.stop, func() { t.run(ctx) })
 	})
 	return t
 }
@@ -128,7 +128,7 @@ func (t *Tracer) run(ctx context.Context) {
 		taken, err := t.post(ctx, spans)
 		t.sent.Add(uint64(taken))
 		if dropped := t.dropped.Add(uint64(len(spans) - taken)); err != nil {
-			if _, due := t.failureLine.Due(time.Now()); due {
+			if _, due := t.failureLine.ShouldLog(time.Now()); due {
 				t.config.Log.Warn().Err(err).Uint64("dropped_spans", dropped).Msg("trace_endpoint does not take spans")
 			}
 		}

@@ -13,7 +13,7 @@ func TestRowsLen(t *testing.T) {
 		"a negative length":       "d\xff\xff\xff\xff" + rows,
 	} {
 		for _, before := range []string{"", rows} {
-			if got := RowsLen([]byte(before + after)); got != len(before) {
+			if got := LeadingRowsLen([]byte(before + after)); got != len(before) {
 				t.Errorf("%d bytes of rows, then %s: got %d", len(before), name, got)
 			}
 		}

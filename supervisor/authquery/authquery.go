@@ -15,10 +15,10 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/shard"
+	"fencepost/internal/connreserve"
 	"fencepost/internal/guard"
 	"fencepost/internal/pgerr"
-	"fencepost/internal/room"
-	"fencepost/internal/side"
+	"fencepost/internal/sideconn"
 )
 
 const (
@@ -42,7 +42,7 @@ const (
 type Asker struct {
 	shard  *shard.Shard
 	dialer backend.Dialer
-	room   *room.Room
+	room   *connreserve.SlotRequests
 	target backend.Target
 	query  string
 	turns  chan struct{}
@@ -61,7 +61,7 @@ type place struct{ host, database string }
 // link is a connection to a place. It belongs to the Asker's idle ones or to one Ask.
 type link struct {
 	place
-	conn   *side.Conn
+	conn   *sideconn.Conn
 	last   time.Time
 	opened time.Time     // when the login began
 	took   time.Duration // by the last query
@@ -71,7 +71,7 @@ type link struct {
 
 // New makes an Asker. target is the login, without a database and a host: that is the shard's primary, or a standby while there is none.
 // connections is how many queries run at once; the other logins wait for their turn.
-func New(s *shard.Shard, d backend.Dialer, r *room.Room, target backend.Target, query string, connections int) *Asker {
+func New(s *shard.Shard, d backend.Dialer, r *connreserve.SlotRequests, target backend.Target, query string, connections int) *Asker {
 	return &Asker{shard: s, dialer: d, room: r, target: target, query: query, turns: make(chan struct{}, connections)}
 }
 
@@ -141,7 +141,7 @@ func (a *Asker) askHost(ctx context.Context, at place, user string) (secret stri
 	ctx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	elected := a.shard.View().Elected
-	guard.Loop(ctx.Done(), func() { a.watchElection(ctx, at.host, elected, stop) })
+	guard.GoRestartOnPanic(ctx.Done(), func() { a.watchElection(ctx, at.host, elected, stop) })
 	l, fresh := a.popIdle(at), false
 	for {
 		if l == nil {
@@ -180,7 +180,7 @@ func (a *Asker) askOn(ctx context.Context, l *link, user string, limit time.Dura
 	}()
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	return l.ask(ctx, a.query, user)
+	return l.lookUpSecret(ctx, a.query, user)
 }
 
 // noteLogin has the pools make way at a full server, but only for the first connection to a place. The lookups can share that one.
@@ -189,7 +189,7 @@ func (a *Asker) noteLogin(at place, err error) {
 	hasOne := slices.ContainsFunc(slices.Concat(a.idle, a.busy), func(l *link) bool { return l.place == at })
 	a.mu.Unlock()
 	if !hasOne {
-		a.room.Note(room.Login{Host: at.host, User: a.target.User, Database: at.database}, err)
+		a.room.RecordInternalLoginResult(connreserve.Login{Host: at.host, User: a.target.User, Database: at.database}, err)
 	}
 }
 
@@ -241,7 +241,7 @@ func (a *Asker) popIdle(at place) *link {
 // put gives a connection back, or closes it after Close and Vacate.
 func (a *Asker) put(l *link) {
 	l.last = time.Now()
-	guard.Locked(&a.mu, func() {
+	guard.WithLock(&a.mu, func() {
 		if !a.closed && !l.opened.Before(a.vacated) {
 			a.idle = append(a.idle, l)
 			l = nil
@@ -309,7 +309,7 @@ func (a *Asker) Vacate(which func(database string) bool) {
 
 func (a *Asker) end(which func(*link) bool) {
 	var over []*link
-	guard.Locked(&a.mu, func() {
+	guard.WithLock(&a.mu, func() {
 		a.idle = slices.DeleteFunc(a.idle, func(l *link) bool {
 			if !which(l) {
 				return false
@@ -336,7 +336,7 @@ func (a *Asker) open(ctx context.Context, at place) (*link, error) {
 	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
 	defer cancel()
 	began := time.Now()
-	conn, err := backend.OpenSide(ctx, a.dialer, t)
+	conn, err := backend.OpenSideConn(ctx, a.dialer, t)
 	a.noteLogin(at, err)
 	if err != nil {
 		return nil, err

@@ -142,7 +142,7 @@ func TestRules(t *testing.T) {
 var (
 	impureImports = regexp.MustCompile(`^(net|os|io/ioutil|math/rand|crypto/rand|sync|log|runtime|syscall|context|fencepost/internal/eventloop|` +
 		`github\.com/rs/zerolog|github\.com/asynkron/protoactor-go|golang\.org/x/sys)(/|$)`)
-	impureTypes = regexp.MustCompile(`context\.Context|protoactor|\bchan\b|\bnet\.|admin/(ask|survey)\.Process|shard\.Shard\b|story\.Book`)
+	impureTypes = regexp.MustCompile(`context\.Context|protoactor|\bchan\b|\bnet\.|admin/(ask|introspect)\.Process|shard\.Shard\b|story\.Book`)
 	clock       = []string{"Now", "Since", "Until", "After", "AfterFunc", "Sleep", "Tick", "NewTimer", "NewTicker"}
 )
 
@@ -161,7 +161,7 @@ func checkPurity(s source) (problems []string) {
 		case *ast.GoStmt, *ast.SelectStmt, *ast.SendStmt, *ast.ChanType:
 			problems = append(problems, fmt.Sprintf("%s: goroutine or channel in a pure package", s.at(n)))
 		case *ast.SelectorExpr:
-			hasClock := isPackage(n.X, imports["time"]) || isPackage(n.X, imports[module+"/internal/mono"])
+			hasClock := isPackage(n.X, imports["time"]) || isPackage(n.X, imports[module+"/internal/monotime"])
 			if hasClock && slices.Contains(clock, n.Sel.Name) {
 				problems = append(problems, fmt.Sprintf("%s: a pure package asks the clock (%s.%s)", s.at(n), n.X, n.Sel.Name))
 			}
@@ -275,12 +275,12 @@ func TestRulesSeeOffences(t *testing.T) {
 		{"frontend", "actors/frontend/x.go", "package frontend; func step(f *Frontend) {}"},
 		{"frontend", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { f.n, f.phase = 1, 2 }"},
 		{"frontend", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { f.Conn.Resume() }"},
-		{"frontend", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { f.lease.Server.Sent(0) }"},
+		{"frontend", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { f.lease.Server.NoteSent(0) }"},
 		{"frontend", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { f.checkOut(t) }"},
 		{"frontend", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { send(&lane.Spoiled{}) }"},
 		{"one cut", "actors/backend/x.go", "package backend; var s wire.Scanner"},
-		{"one cut", "actors/frontend/reset/x.go", "package reset; var s wire.Scanner"},
-		{"one cut", "actors/backend/x.go", "package backend; func (b *Backend) x() { b.conversation.Cut(nil) }"},
+		{"one cut", "actors/frontend/resetrewrite/x.go", "package reset; var s wire.Scanner"},
+		{"one cut", "actors/backend/x.go", "package backend; func (b *Backend) x() { b.conversation.SplitAnswers(nil) }"},
 		{"noted errors", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { f.Conn.Write(wire.AppendError(nil, e)) }"},
 		{"headers", "actors/backend/x.go", "package backend; func (b *Backend) x() { if b.n = 1; b.m {} }"},
 		{"headers", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { switch f.n++; {} }"},

@@ -3,14 +3,16 @@ package arch
 import (
 	"fmt"
 	"go/ast"
+	"go/types"
 	"regexp"
 	"slices"
+	"strings"
 )
 
 var (
 	dataPath = regexp.MustCompile(`^(actors/(frontend|backend)|internal/request)(/|$)`)
 	// handlesRequests matches the packages that are given a client's messages, besides package request.
-	handlesRequests = regexp.MustCompile(`^(actors/frontend|internal/(replay|queries|tracing))(/|$)`)
+	handlesRequests = regexp.MustCompile(`^(actors/frontend|internal/(replay|querystats|tracing))(/|$)`)
 )
 
 // checkHeaders keeps side effects out of the headers of if and switch statements in the data path, where a reader would overlook them.
@@ -48,20 +50,26 @@ func assignsField(statement ast.Stmt) bool {
 	return false
 }
 
-// checkBackendFields keeps the fields of a Backend private, so that what belongs to one client cannot be noted there.
+// checkBackendFields keeps the fields of a Backend private, so that what belongs to one client cannot be noted there. Only its
+// parts are exported, and their own fields are private in turn.
 func checkBackendFields(s source) (problems []string) {
-	if s.dir() != "actors/backend" {
+	if !strings.HasPrefix(s.dir(), "actors/backend") {
 		return nil
 	}
+	parts := []string{"State", "Cleaner", "CancelSender", "Exchanger"}
 	ast.Inspect(s.ast, func(n ast.Node) bool {
 		spec, ok := n.(*ast.TypeSpec)
-		if !ok || spec.Name.Name != "Backend" && spec.Name.Name != "serverSession" {
+		if !ok || spec.Name.Name != "Backend" && !slices.Contains(parts, spec.Name.Name) {
 			return true
 		}
 		for _, field := range spec.Type.(*ast.StructType).Fields.List {
+			isPart := func(part string) bool { return strings.HasSuffix(types.ExprString(field.Type), part) }
+			if spec.Name.Name == "Backend" && slices.ContainsFunc(parts, isPart) {
+				continue
+			}
 			embedsExported := len(field.Names) == 0 && ast.IsExported(typeName(field.Type))
 			if embedsExported || slices.ContainsFunc(field.Names, (*ast.Ident).IsExported) {
-				problems = append(problems, fmt.Sprintf("%s: a field of Backend is exported", s.at(field)))
+				problems = append(problems, fmt.Sprintf("%s: a field of %s is exported", s.at(field), spec.Name.Name))
 			}
 		}
 		return true
@@ -83,7 +91,7 @@ func checkOneReader(s source) (problems []string) {
 		if !ok || len(call.Args) == 0 || !isBody(call.Args[0]) {
 			return true
 		}
-		if selects(call.Fun, "Cut") || selects(call.Fun, "IndexByte") || selects(call.Fun, "Decode") {
+		if selects(call.Fun, "Cut") || selects(call.Fun, "IndexByte") || selects(call.Fun, "Decode") || selects(call.Fun, "DecodeExtendedMessage") {
 			problems = append(problems, fmt.Sprintf("%s: only package request takes a client's messages apart", s.at(call)))
 		}
 		return true
@@ -94,8 +102,8 @@ func checkOneReader(s source) (problems []string) {
 // readsClients matches the packages that follow the boundaries of a client's messages.
 var readsClients = regexp.MustCompile(`^(internal/(wire|request)|actors/frontend(/(client|login|console|relay))?|supervisor)$`)
 
-// checkOneCut finds code outside package conversation that could cut a server's bytes into messages, and a second caller of Cut. The
-// packages that read clients are given a server's bytes only as conversation.Answers.
+// checkOneCut finds code outside package conversation that could cut a server's bytes into messages, and a second caller of
+// SplitAnswers. The packages that read clients are given a server's bytes only as conversation.Answers.
 func checkOneCut(s source) (problems []string) {
 	if s.isTest() || s.support() || s.dir() == "internal/conversation" {
 		return nil
@@ -108,9 +116,9 @@ func checkOneCut(s source) (problems []string) {
 		owner, _ := selector.X.(*ast.Ident)
 		isFromWire := owner != nil && owner.Name == "wire"
 		isScanner := isFromWire && selector.Sel.Name == "Scanner" && !readsClients.MatchString(s.dir())
-		skipsRows := isFromWire && selector.Sel.Name == "RowsLen"
+		skipsRows := isFromWire && selector.Sel.Name == "LeadingRowsLen"
 		isOnConversation := selects(selector.X, "conversation") || selects(selector.X, "Server")
-		isSecondCut := isOnConversation && selector.Sel.Name == "Cut" && s.name != "actors/backend/stream.go"
+		isSecondCut := isOnConversation && selector.Sel.Name == "SplitAnswers" && s.name != "actors/backend/stream.go"
 		if isScanner || skipsRows || isSecondCut {
 			problems = append(problems, fmt.Sprintf("%s: only Backend.OnData has a server's bytes cut into messages", s.at(selector)))
 		}

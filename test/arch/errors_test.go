@@ -6,10 +6,10 @@ import (
 	"slices"
 )
 
-// The errors of the console's commands do not concern applications. The error in reuse.go answers a cancel request.
+// The errors of the console's commands do not concern applications. The error in autoprepare.go answers a cancel request.
 var (
 	foldersWithUnnotedErrors = []string{"actors/admin", "actors/frontend/console"}
-	filesWithUnnotedErrors   = []string{"actors/frontend/reuse/reuse.go"}
+	filesWithUnnotedErrors   = []string{"actors/frontend/autoprepare/autoprepare.go"}
 )
 
 // checkNotedErrors finds a function that encodes an error for a client without a call of NoteError. The status page would stay green

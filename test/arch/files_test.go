@@ -7,7 +7,7 @@ import (
 )
 
 // ownFiles read only what the kernel or Fencepost itself has written.
-var ownFiles = []string{"cmd/fencepost/serve.go", "cmd/fencepost/service.go", "internal/eventloop/seccomp_linux.go", "supervisor/others.go"}
+var ownFiles = []string{"cmd/fencepost/serve.go", "cmd/fencepost/service.go", "internal/eventloop/seccompchildprobe_linux.go", "supervisor/sameportrpc.go"}
 
 // Whoever reads a file uses internal/textfile (decision 0057).
 func TestFilesAreReadAsText(t *testing.T) {

@@ -7,15 +7,16 @@ import (
 	"strings"
 )
 
-// checkFrontend holds the shape of a session. Only the Frontend's own methods and its parent know it. Among these methods one writes the
-// phase, one pauses and resumes the client, one sends requests of our own, and one sends a client's request again.
+// checkFrontend holds the shape of a session. Only the Frontend's own methods, its parent and the interfaces that it offers to
+// its parts know it. Among these methods one writes the phase,
+// one pauses and resumes the client, one sends requests of our own, and one sends a client's request again.
 func checkFrontend(s source) (problems []string) {
 	if s.isTest() || s.dir() != "actors/frontend" {
 		return nil
 	}
 	know := func(owner string, fields *ast.FieldList) {
 		for _, f := range fields.List {
-			if typeName(f.Type) == "Frontend" && !slices.Contains([]string{"Frontend", "Sessions"}, owner) {
+			if typeName(f.Type) == "Frontend" && !slices.Contains([]string{"Frontend", "Sessions", "failoverSession", "standbySession"}, owner) {
 				problems = append(problems, fmt.Sprintf("%s: a part of the session knows the Frontend", s.at(f)))
 			}
 		}
@@ -47,17 +48,17 @@ func checkFrontend(s source) (problems []string) {
 			if selects(n.X, "Conn") && (n.Sel.Name == "Pause" || n.Sel.Name == "Resume") {
 				only(n, "pause or resume the client", "Frontend.flow")
 			}
-			if selects(n.X, "Server") && n.Sel.Name == "Sent" {
-				only(n, "send requests of our own", "Frontend.sendOwnQuery")
+			if selects(n.X, "Server") && n.Sel.Name == "NoteSent" {
+				only(n, "send requests of our own", "Frontend.sendInternalQuery")
 			}
 			switch n.Sel.Name {
 			case "checkOut": // All but retry ask for the first attempt of a request.
-				only(n, "ask for a connection", "Frontend.retry", "Frontend.beginRequest", "Frontend.poolKnown", "Frontend.repeatTransaction")
+				only(n, "ask for a connection", "Frontend.retry", "Frontend.beginRequest", "Frontend.poolKnown", "failoverSession.CheckOut")
 			case "Spoiled":
 				if name, isName := n.X.(*ast.Ident); isName && name.Name == "lane" {
 					only(n, "ask for another connection", "Frontend.retry", "Frontend.granted")
 				}
-			case "relayAgain", "takeBackFor":
+			case "resendOnSameLease", "restashRequest":
 				only(n, "send a request again", "Frontend.retry")
 			}
 		}

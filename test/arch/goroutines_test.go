@@ -25,11 +25,11 @@ func checkGoroutines(s source) (problems []string) {
 		return nil
 	}
 	refuse := func(n ast.Node, what string) {
-		problems = append(problems, fmt.Sprintf("%s: %s is not supervised; use internal/guard or actors/strategy", s.at(n), what))
+		problems = append(problems, fmt.Sprintf("%s: %s is not supervised; use internal/guard or internal/supervision", s.at(n), what))
 	}
 	imports := s.imports()
 	isEventLoop := s.dir() == "internal/eventloop"
-	if isEventLoop || s.dir() == "actors/strategy" { // They make the props for all others.
+	if isEventLoop || s.dir() == "internal/supervision" { // They make the props for all others.
 		delete(imports, protoactor+"actor")
 	}
 	groups := guardGroups(s)
@@ -42,7 +42,7 @@ func checkGoroutines(s source) (problems []string) {
 				refuse(n, "recover")
 			}
 		case *ast.CallExpr:
-			if isQualified(n.Fun, "runtime", "AddCleanup") && !isQualified(n.Args[1], "guard", "Contain") {
+			if isQualified(n.Fun, "runtime", "AddCleanup") && !isQualified(n.Args[1], "guard", "LogPanicAndContinue") {
 				refuse(n, "runtime.AddCleanup")
 			}
 		case *ast.SelectorExpr:

@@ -13,7 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/internal/eventloop"
-	"fencepost/internal/mono"
+	"fencepost/internal/monotime"
 	"fencepost/internal/wire"
 	"fencepost/soak/rig/try"
 )
@@ -82,7 +82,7 @@ func (s *saturator) obey(in io.Reader, out io.Writer) (err error) {
 		l := &load{saturator: s, done: make(chan error, 1)}
 		try.Get(fmt.Sscan(lines.Text(), &address, &user, &database, &clients, &l.length))
 		try.To(l.run(address, user, database, clients))
-		report := []any{l.transactions, l.began.Time().UnixNano(), l.began.Add(l.length).Time().UnixNano()}
+		report := []any{l.transactions, l.began.ToTime().UnixNano(), l.began.Add(l.length).ToTime().UnixNano()}
 		for _, latency := range l.latencies {
 			report = append(report, int64(latency))
 		}
@@ -100,7 +100,7 @@ type load struct {
 	clients []*loadClient
 	// greeted and finished count clients.
 	greeted, finished int
-	began             mono.Time
+	began             monotime.Time
 	transactions      int
 	latencies         []time.Duration
 }
@@ -139,7 +139,7 @@ type loadClient struct {
 	*load
 	conn *eventloop.Conn
 	// asked is when the last query was sent, and 0 during the login.
-	asked mono.Time
+	asked monotime.Time
 }
 
 func (c *loadClient) OnData(_ *eventloop.Conn, p []byte) {
@@ -157,7 +157,7 @@ func (c *loadClient) OnData(_ *eventloop.Conn, p []byte) {
 }
 
 // loggedIn begins the load when all clients are there.
-func (l *load) loggedIn(now mono.Time) {
+func (l *load) loggedIn(now monotime.Time) {
 	l.greeted++
 	if l.greeted < len(l.clients) {
 		return
@@ -168,12 +168,12 @@ func (l *load) loggedIn(now mono.Time) {
 	}
 }
 
-func (c *loadClient) ask(now mono.Time) {
+func (c *loadClient) ask(now monotime.Time) {
 	c.asked = now
 	c.conn.Write(c.queries[c.transactions%len(c.queries)])
 }
 
-func (c *loadClient) answered(now mono.Time) {
+func (c *loadClient) answered(now monotime.Time) {
 	if now.Sub(c.began) >= c.length {
 		c.leave()
 		return

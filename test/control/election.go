@@ -96,7 +96,7 @@ func (l *looks) look(ctx actor.Context) {
 	l.stop, l.round = stop, l.round+1
 	root, self, round, s := ctx.ActorSystem().Root, ctx.Self(), l.round, l.cfg.Settings
 	for _, h := range s.Hosts {
-		if h.Role == election.Replica {
+		if h.Role == election.RoleReplica {
 			continue
 		}
 		who := backend.Target{Host: h.Addr, Database: s.Database, User: s.User, Source: s.Source, Timeout: lookLimit, Identify: true}

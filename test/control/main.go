@@ -48,7 +48,7 @@ func run() (err error) {
 	signal.Notify(end, syscall.SIGTERM, syscall.SIGINT)
 	go func() {
 		<-end
-		f.Shutdown(admin.Immediate)
+		f.Shutdown(admin.ShutdownImmediate)
 	}()
 	return f.Wait()
 }

@@ -1,18 +1,18 @@
 package main
 
-import "fencepost/internal/outcome"
+import "fencepost/internal/commitoutcome"
 
-// believeStatus is an outcome.Judge that takes the status of a transaction ID for the truth. It waits while the ID has not ended. So an
+// believeStatus is an commitoutcome.DecideFunc that takes the status of a transaction ID for the truth. It waits while the ID has not ended. So an
 // ID that never reached the new primary is judged only after another transaction has used it again.
-func believeStatus(c outcome.Case, f outcome.Findings, t outcome.Testimony) outcome.Verdict {
-	if !c.CommitWasSent || c.Receipt.ID == 0 {
-		return outcome.Decide(c, f, t)
+func believeStatus(c commitoutcome.InDoubtTransaction, f commitoutcome.StatusReport, t commitoutcome.ContinuityEvidence) commitoutcome.Verdict {
+	if !c.CommitWasSent || c.Receipt.XID == 0 {
+		return commitoutcome.Decide(c, f, t)
 	}
 	switch f.Status {
-	case outcome.StatusCommitted:
-		return outcome.Verdict{Result: outcome.Committed}
-	case outcome.StatusOpen:
-		return outcome.Verdict{Result: outcome.AskAgain, Why: "the transaction ID has not ended"}
+	case commitoutcome.StatusCommitted:
+		return commitoutcome.Verdict{Result: commitoutcome.Committed}
+	case commitoutcome.StatusInProgress:
+		return commitoutcome.Verdict{Result: commitoutcome.AskAgain, Reason: "the transaction ID has not ended"}
 	}
-	return outcome.Verdict{Result: outcome.NotCommitted}
+	return commitoutcome.Verdict{Result: commitoutcome.NotCommitted}
 }

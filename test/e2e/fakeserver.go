@@ -150,11 +150,11 @@ func (c *FakeConn) Serve(answer func(typ byte, body []byte) error) (err error) {
 // aboutCatalog is what an empty database answers to Fencepost's own queries; nil for any other.
 func aboutCatalog(sql string) (p []byte) {
 	switch {
-	case catalog.IsLook(sql):
-		for _, row := range catalog.Empty() {
+	case catalog.IsFetchQuery(sql):
+		for _, row := range catalog.EmptyDatabaseRows() {
 			p = try.Get((&pgproto3.DataRow{Values: row}).Encode(p))
 		}
-	case sql != catalog.LoginQuery+"\x00":
+	case sql != catalog.LoginStateQuery+"\x00":
 		return nil
 	}
 	return slices.Concat(p, Complete, Ready)

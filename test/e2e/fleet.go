@@ -13,6 +13,7 @@ import (
 	"fencepost/soak/fleet"
 	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/product"
+	"fencepost/soak/rig/program"
 	"fencepost/soak/rig/relay"
 	"fencepost/soak/writer"
 )
@@ -24,8 +25,14 @@ func Lead(r *relay.Relay, server string) {
 	r.Reset()
 }
 
-// Freeze stops a member's process, and returns when all of it stands still, which on a busy machine may take some time.
-func Freeze(t *testing.T, m *fleet.Member) {
+// Freezable is a running Fencepost: a member of a fleet, or a Pooler.
+type Freezable interface {
+	Process() *program.Process
+	Signal(syscall.Signal) error
+}
+
+// Freeze stops a Fencepost process, and returns when all of it stands still, which on a busy machine may take some time.
+func Freeze(t *testing.T, m Freezable) {
 	t.Helper()
 	Must(t, m.Signal(syscall.SIGSTOP))
 	Await(t, "the process is stopped", func() bool {

@@ -198,7 +198,7 @@ func StartInside(t testing.TB, s Settings) (*supervisor.Fencepost, string) {
 	f, err := supervisor.Start(cfg, "test", zerolog.New(log))
 	Must(t, err)
 	t.Cleanup(func() {
-		f.Shutdown(admin.Immediate)
+		f.Shutdown(admin.ShutdownImmediate)
 		Should(t, f.Wait())
 		text, err := os.ReadFile(log.Name())
 		Should(t, errors.Join(err, log.Close(), product.Errors("Fencepost", string(text))))

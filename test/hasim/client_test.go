@@ -255,7 +255,7 @@ func (c *client) act() {
 		c.readOne(began)
 	case c.r.IntN(40) == 0, c.w.isSevered() && c.r.IntN(4) == 0:
 		c.vanish()
-	case c.w.plan.mode == shared.Transaction && c.id%2 == 1 && c.r.IntN(6) == 0:
+	case c.w.plan.mode == shared.TransactionMode && c.id%2 == 1 && c.r.IntN(6) == 0:
 		c.pinned(began)
 	case c.r.IntN(3) == 0:
 		c.transaction(began)

@@ -8,8 +8,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"fencepost/actors/shard/known"
-	"fencepost/actors/shard/store"
+	"fencepost/actors/shard/shardstate"
+	"fencepost/actors/shard/statefile"
 )
 
 // diskFault is what is wrong with the disks of all machines.
@@ -31,7 +31,7 @@ func (w *process) slowDiskDuringFault() {
 		return
 	}
 	f := diskFault{saveTakes: w.upTo(4 * time.Second)}
-	f.loadTakes = pick(w.rand, w.upTo(store.Patience), store.Patience+w.upTo(3*time.Second))
+	f.loadTakes = pick(w.rand, w.upTo(statefile.ReadTimeout), statefile.ReadTimeout+w.upTo(3*time.Second))
 	if w.rand.IntN(3) == 0 {
 		f.saveTakes = 0
 		f.isFull = true
@@ -59,7 +59,7 @@ func (w *process) startWithLateFile() {
 	if !w.plan.files {
 		return
 	}
-	f := diskFault{loadTakes: store.Patience + w.upTo(time.Second)}
+	f := diskFault{loadTakes: statefile.ReadTimeout + w.upTo(time.Second)}
 	w.in(3*time.Second, func() {
 		w.breakDisk(f, 2*time.Second)
 		w.members[w.place].restartWith(true)
@@ -99,30 +99,30 @@ func (w *world) unsavedFor(ranUntil time.Time) time.Duration {
 // disk is the product's store behind the history's faults.
 type disk struct{ *process }
 
-// Load implements shard.Store.
-func (d disk) Load(path string, log zerolog.Logger) known.Record {
+// Load implements shard.StateStore.
+func (d disk) Load(path string, log zerolog.Logger) shardstate.Record {
 	takes := d.presentDiskFault().loadTakes
-	isLate := takes >= store.Patience
+	isLate := takes >= statefile.ReadTimeout
 	if isLate {
 		d.hasLateLoad.Store(true)
 	}
 	if !d.wait(takes) {
-		return known.Record{}
+		return shardstate.Record{}
 	}
-	r := store.Disk{}.Load(path, log)
+	r := statefile.Disk{}.Load(path, log)
 	if isLate {
 		d.inheritLate(r)
 	}
 	return d.offer(r)
 }
 
-// Save implements shard.Store. It is slow before the write and after it, so what it returns is out of date too.
-func (d disk) Save(path string, own known.Record) (known.Record, error) {
+// Save implements shard.StateStore. It is slow before the write and after it, so what it returns is out of date too.
+func (d disk) Save(path string, own shardstate.Record) (shardstate.Record, error) {
 	f := d.presentDiskFault()
 	if !d.wait(f.saveTakes/2) || f.isFull {
-		return known.Record{}, errDiskFull
+		return shardstate.Record{}, errDiskFull
 	}
-	stored, err := store.Disk{}.Save(path, own)
+	stored, err := statefile.Disk{}.Save(path, own)
 	d.wait(f.saveTakes / 2)
 	return d.offer(stored), err
 }
@@ -141,9 +141,9 @@ func (d disk) wait(takes time.Duration) bool {
 }
 
 // offer shows the oracle what the shard is about to get from the file.
-func (d disk) offer(r known.Record) known.Record {
+func (d disk) offer(r shardstate.Record) shardstate.Record {
 	if d.off(noLateFile) && d.hasLateLoad.Load() {
-		return known.Record{}
+		return shardstate.Record{}
 	}
 	d.oracle.mu.Lock()
 	defer d.oracle.mu.Unlock()
@@ -154,7 +154,7 @@ func (d disk) offer(r known.Record) known.Record {
 // inheritFile has a new process know what the one before it has saved. If the file is late, that counts from when it is read.
 func (w *process) inheritFile(old *process) {
 	unsaved := contact + w.unsavedFor(old.died)
-	if w.presentDiskFault().loadTakes < store.Patience {
+	if w.presentDiskFault().loadTakes < statefile.ReadTimeout {
 		w.inherit(old, unsaved)
 		return
 	}
@@ -163,7 +163,7 @@ func (w *process) inheritFile(old *process) {
 	w.unread = old.lessonsOlderThan(unsaved)
 }
 
-func (w *process) inheritLate(r known.Record) {
+func (w *process) inheritLate(r shardstate.Record) {
 	w.trace("event", "the state file answers at last")
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -196,14 +196,14 @@ func (w *process) ignoresLateBar(c written) bool {
 // isCopyOfLateFile reports whether the server was elected only because the file with its bar was late, and another one really has been
 // the primary on its timeline. Such a copy must be given up. With world.mu held.
 func (w *process) isCopyOfLateFile(s *server) bool {
-	isBarred := slices.ContainsFunc(w.lateFile.Bars.Values(), func(b known.Bar) bool { return string(b.Host) == s.addr && b.Timeline == s.id.Timeline })
+	isBarred := slices.ContainsFunc(w.lateFile.Bans.Values(), func(b shardstate.ElectionBan) bool { return string(b.Host) == s.addr && b.Timeline == s.id.Timeline })
 	return isBarred && incident{process: w, on: s}.rivalled(func(t truth, _ time.Time) bool { return t.id.Timeline == s.id.Timeline })
 }
 
 // awaitFile dates the birth of a process that knows nothing from when it stops waiting for its file, since it probes no host before.
 func (w *process) awaitFile() {
-	takes := min(w.presentDiskFault().loadTakes, store.Patience)
-	if w.shard.Knowledge().Record.Floor.Timeline == 0 {
+	takes := min(w.presentDiskFault().loadTakes, statefile.ReadTimeout)
+	if w.shard.SharedRecord().Record.Floor.Timeline == 0 {
 		w.mark(&w.born, takes)
 	}
 }

@@ -66,7 +66,8 @@ func (g *gossip) follow(name string) {
 	}
 }
 
-// Receive implements actor.Actor.
+// Receive implements actor.Actor. Like the real fleet, it files a record under the name in the message, because a new shard publishes its
+// floor before it subscribes.
 func (g *gossip) Receive(ctx actor.Context) {
 	now := time.Now()
 	switch m := ctx.Message().(type) {
@@ -75,7 +76,7 @@ func (g *gossip) Receive(ctx actor.Context) {
 	case *cluster.Subscribe:
 		g.to = m.To
 		g.follow(m.Shard)
-		g.generation(now, m.Generation)
+		g.generation(now, m.Shard, m.Generation)
 		for _, r := range m.Claims {
 			if !g.p.off(noMemory) {
 				g.spread(now, r)
@@ -88,21 +89,21 @@ func (g *gossip) Receive(ctx actor.Context) {
 			ctx.Send(g.to, &cluster.Ready{Joined: g.joined})
 		}
 	case *cluster.Publish:
-		if r, ok := evidence.NewObserved(g.shard, g.boot, g.seq+1, m.Observation, m.Seat); ok {
+		if r, ok := evidence.NewObserved(evidence.ShardOf(m.Shard), g.boot, g.seq+1, m.Observation, m.Seat); ok {
 			r.Idle = m.Idle
 			r.Opinion = m.Opinion
 			g.seq++
 			g.spread(now, r)
 		}
 	case *cluster.PublishFloorClaim:
-		if r, ok := evidence.NewClaimed(g.shard, g.boot, g.seq+1, m.Host, m.Floor, m.At); ok {
+		if r, ok := evidence.NewClaimed(evidence.ShardOf(m.Shard), g.boot, g.seq+1, m.Host, m.Floor, m.At); ok {
 			r.Started = m.Started
 			g.seq++
-			g.generation(now, m.Floor.Generation)
+			g.generation(now, m.Shard, m.Floor.Generation)
 			g.spread(now, r)
 		}
 	case *cluster.ForgetOrdered:
-		if r, ok := evidence.NewOrdered(g.shard, m.ForgetOrdered.Generation, m.ForgetOrdered.Order, m.ForgetOrdered.At); ok {
+		if r, ok := evidence.NewOrdered(evidence.ShardOf(m.Shard), m.ForgetOrdered.Generation, m.ForgetOrdered.Order, m.ForgetOrdered.At); ok {
 			g.spread(now, r)
 		}
 	case *told:
@@ -116,8 +117,8 @@ func (g *gossip) Receive(ctx actor.Context) {
 	}
 }
 
-func (g *gossip) generation(now time.Time, generation uint64) {
-	if r, ok := evidence.NewGeneration(g.shard, generation); ok {
+func (g *gossip) generation(now time.Time, shardName string, generation uint64) {
+	if r, ok := evidence.NewGeneration(evidence.ShardOf(shardName), generation); ok {
 		g.spread(now, r)
 	}
 }

@@ -24,9 +24,9 @@ import (
 // diverted gives a route fresh reads, in a history that has them.
 func (w *process) diverted(r *shared.Route) *shared.Route {
 	if w.fresh {
-		r.Reads = reads.Fresh
-		r.Barrier = &barrier.Spec{Shard: w.shard, Wait: 20 * time.Millisecond, Timeout: w.plan.dial,
-			Logins: []barrier.Login{{User: watcher, Database: "postgres"}, {User: "u", Database: "db", Borrowed: true}}}
+		r.ReadMode = reads.ModeFresh
+		r.Barrier = &barrier.RouteWaitAndLoginConfig{Shard: w.shard, MaxWait: 20 * time.Millisecond, ConnectTimeout: w.plan.dial,
+			Logins: []barrier.LoginCandidate{{User: watcher, Database: "postgres"}, {User: "u", Database: "db", IsClientDatabase: true}}}
 	}
 	return r
 }
@@ -37,8 +37,8 @@ func (w *process) barrier(l eventloop.Loop, log zerolog.Logger) *actor.Props {
 		return barrier.Props(barrier.Config{Loop: l, Group: w.group, Dialer: staggered{dialer{w}}, Log: log})
 	}
 	return actor.PropsFromFunc(func(ctx actor.Context) {
-		if m, ok := ctx.Message().(*barrier.Await); ok {
-			m.Answer(ctx, catchup.Unproved, 0)
+		if m, ok := ctx.Message().(*barrier.AwaitEligibleStandbys); ok {
+			m.Reply(ctx, catchup.AnyStandby, 0)
 		}
 	}, actor.WithDispatcher(l), actor.WithMailbox(func() actor.Mailbox { return l.NewMailbox() }))
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"fencepost/actors/frontend/shared"
-	"fencepost/actors/shard/known"
+	"fencepost/actors/shard/shardstate"
 )
 
 // The scenarios in which a shard's record changes hands: by a reload, between the processes of an upgrade, or through a slow disk.
@@ -133,6 +133,7 @@ func TestPastHistoriesWithHandovers(t *testing.T) {
 		{seed: 105000413},                       // the primary restarts at a new address, right after a member was killed
 		{seed: 106001558},                       // ACCEPT is for a server that has died, while another is on hold
 		{seed: 108000508},                       // at a start, two promoted servers reject the monitor and admit a pool
+		{seed: 6292, withFullDisks: true},       // The simulated fleet filed a renamed shard's floor under the old name.
 	} {
 		past.resolves = resolvesByDefault(past.seed)
 		past.withHolds = past.resolves
@@ -147,7 +148,7 @@ func TestPastHistoriesWithHandovers(t *testing.T) {
 func TestReloadAfterStandstill(t *testing.T) {
 	sessions := &rule{plan: func(p *plan) {
 		p.scenarios = 1
-		p.mode = shared.Session
+		p.mode = shared.SessionMode
 		p.size = p.clients
 	}}
 	for seed := uint64(7); seed < 11; seed++ {
@@ -157,7 +158,7 @@ func TestReloadAfterStandstill(t *testing.T) {
 }
 
 // offered notes the timelines that a record may bring to the shard: those that were seen since the last FORGET. With oracle.mu held.
-func (o *oracle) offered(r known.Record) {
+func (o *oracle) offered(r shardstate.Record) {
 	if !r.Floor.Seen.Before(o.forgetAt) {
 		o.heard[r.SystemID] = max(o.heard[r.SystemID], r.Floor.Timeline)
 	}
@@ -168,7 +169,7 @@ func (o *oracle) offered(r known.Record) {
 
 // noteForgetElsewhere notes that a record has brought the FORGET of another process. With oracle.mu held.
 func (o *oracle) noteForgetElsewhere(isOwnOrder bool) {
-	r := o.w.shard.Knowledge().Record
+	r := o.w.shard.SharedRecord().Record
 	isNews := r.ForgetAt.After(o.forgetAt) && o.last.Epoch > 0
 	if o.forgets && r.ForgetAt.After(o.forgetAt) { // A shard that waits for its state file runs the command later.
 		o.w.noteForgetRun()

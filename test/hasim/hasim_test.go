@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"fencepost/internal/outcome"
+	"fencepost/internal/commitoutcome"
 )
 
 var (
@@ -134,6 +134,7 @@ func TestPastHistoriesWithCopies(t *testing.T) {
 		52000911, // a server was promoted beside the manager's frozen leader, and the oracle wanted it to keep the writes
 		52003191, // the shard's actor failed just after it had raised the floor, and never told the fleet
 		52003461, // it failed just after its last own host had turned into another cluster's, and the oracle missed that answer
+		1177,     // a stale server was elected after the death of another that had been promoted to its timeline
 	} {
 		r := play(t, setup{seed: seed, fresh: seed%2 == 1}, false)
 		r.report(t)
@@ -242,10 +243,10 @@ type setup struct {
 	withForks bool   // with the scenarios of forks; needs fresh
 	without   *rule  // that is switched off; nil: none
 
-	withHolds  bool          // with the scenarios of holds, and perhaps monitors without privileges; needs resolves
-	withQuorum bool          // a synchronous commit needs a standby that has its WAL; counts only with withHolds
-	resolves   bool          // resolve_commits is on, and transactions have IDs
-	judge      outcome.Judge // nil: the product's
+	withHolds  bool                     // with the scenarios of holds, and perhaps monitors without privileges; needs resolves
+	withQuorum bool                     // a synchronous commit needs a standby that has its WAL; counts only with withHolds
+	resolves   bool                     // resolve_commits is on, and transactions have IDs
+	judge      commitoutcome.DecideFunc // nil: the product's
 
 	withHandovers bool // with renamed shards, upgrades and slow disks
 	withFullDisks bool // with primaries that stay read-only for longer than clients wait

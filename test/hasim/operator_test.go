@@ -13,7 +13,7 @@ import (
 	"fencepost/actors/admin/orders"
 	"fencepost/actors/frontend/console"
 	"fencepost/actors/shard"
-	"fencepost/actors/shard/known"
+	"fencepost/actors/shard/shardstate"
 	"fencepost/cluster"
 	"fencepost/internal/config"
 	"fencepost/internal/eventloop"
@@ -21,8 +21,8 @@ import (
 
 // desk is what a process's console asks of the process.
 type desk struct {
-	admin.Operations // what SWITCHOVER does not need
-	p                *process
+	admin.ProcessControl // what SWITCHOVER does not need
+	p                    *process
 }
 
 func (d desk) Config() *config.Config {
@@ -37,14 +37,16 @@ func (d desk) Shards() []adminask.ShardRef {
 func (d desk) Fleet() *actor.PID          { return d.p.fleet }
 func (d desk) System() *actor.ActorSystem { return d.p.system }
 
-func (desk) Others(context.Context, string, *known.Notice) []orders.Other { return nil }
-func (desk) ShareKnowledge(context.Context) []orders.Other                { return nil }
+func (desk) ContactPeerProcesses(context.Context, string, *shardstate.WebhookNotice) []orders.PeerProcess {
+	return nil
+}
+func (desk) ExchangeShardRecords(context.Context) []orders.PeerProcess { return nil }
 
-func (desk) OperateOnPort(context.Context, time.Duration, string, []string) []cluster.Answer {
+func (desk) RunOnPeerProcesses(context.Context, time.Duration, string, []string) []cluster.Answer {
 	return nil
 }
 
-func (desk) StandingOrders() *cluster.Orders { return &cluster.Orders{} }
+func (desk) FleetOrders() *cluster.SharedOrders { return &cluster.SharedOrders{} }
 
 // switchoverByConsole gives SWITCHOVER at this process, and does what it says: when writes are paused at every member, and not
 // before, another server takes over.
@@ -60,7 +62,7 @@ func (w *process) switchoverByConsole() {
 		m, ok := ctx.Message().(*console.Answer)
 		switch {
 		case !ok:
-		case m.More:
+		case m.HasMore:
 			if _, rest, ok := bytes.Cut(m.Bytes, []byte("are paused at every member: switch over from ")); ok {
 				from, _, _ := strings.Cut(string(rest), " ")
 				w.trace("event", "writes are paused at every member, it says")
@@ -77,7 +79,7 @@ func (w *process) switchoverByConsole() {
 			ctx.Stop(ctx.Self())
 		}
 	}))
-	w.system.Root.Send(w.admin, &console.Command{Req: 1, From: operator, Text: "SWITCHOVER " + w.shard.Name + " 5", User: "ops", Admin: true})
+	w.system.Root.Send(w.admin, &console.Command{Req: 1, From: operator, Text: "SWITCHOVER " + w.shard.Name + " 5", User: "ops", IsAdmin: true})
 }
 
 // promise notes until when nobody writes on a server, as the console of this process has said.

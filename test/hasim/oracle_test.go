@@ -121,7 +121,7 @@ func (o *oracle) sent(to *actor.PID, message any) {
 	defer o.mu.Unlock()
 	switch m := message.(type) {
 	case *lane.Checkout:
-		o.asks[askID{m.From.Id, m.Req}] = &ask{co: m, lane: to.Id, target: m.Target, enqueued: m.Enqueued.Time(), deadline: m.Deadline.Time()}
+		o.asks[askID{m.From.Id, m.Req}] = &ask{co: m, lane: to.Id, target: m.Target, enqueued: m.Enqueued.ToTime(), deadline: m.Deadline.ToTime()}
 	case *lane.Abandon:
 		id := askID{m.Checkout.From.Id, m.Checkout.Req}
 		delete(o.asks, id)
@@ -140,9 +140,9 @@ func (o *oracle) sent(to *actor.PID, message any) {
 	case *lane.Spoiled:
 		delete(o.leases, m.Backend)
 		co := m.Checkout
-		a := &ask{co: co, lane: to.Id, target: co.Target, enqueued: co.Enqueued.Time()}
+		a := &ask{co: co, lane: to.Id, target: co.Target, enqueued: co.Enqueued.ToTime()}
 		if co.Deadline != 0 { // a checkout that comes back overdue is due now
-			a.deadline = later(co.Deadline.Time(), time.Now())
+			a.deadline = later(co.Deadline.ToTime(), time.Now())
 		}
 		o.asks[askID{co.From.Id, co.Req}] = a
 	case *lane.Superseded:
@@ -370,8 +370,8 @@ func (o *oracle) inspect() {
 		}
 	}
 	for b, h := range o.leases {
-		oneTransaction := o.w.plan.mode != shared.Session && b.Pins() == 0 // such a lease ends by itself, and its session is not told
-		h.finishes = (h.finishes || oneTransaction) && h.target == lane.Standby && !b.Conversation().Idle() && !b.Conversation().HasLostTrack() &&
+		oneTransaction := o.w.plan.mode != shared.SessionMode && b.PinReasons() == 0 // such a lease ends by itself, and its session is not told
+		h.finishes = (h.finishes || oneTransaction) && h.target == lane.Standby && !b.Conversation().Idle() && !b.Conversation().CannotMatchAnswers() &&
 			(v.Elected == "" || v.Elected == h.host) // nobody finishes on a rival
 		switch {
 		case !misplaced(v, h), h.finishes:
@@ -409,7 +409,7 @@ func (o *oracle) rests() bool {
 
 func (o *oracle) cleaning() bool {
 	for b := range o.open {
-		if b.Conversation().Outstanding() > 0 {
+		if b.Conversation().PendingCount() > 0 {
 			return true
 		}
 	}

@@ -23,7 +23,7 @@ type plan struct {
 	crowded                            bool          // many clients that write, few connections
 	silence                            time.Duration // that a monitor puts up with
 
-	mode  shared.Mode
+	mode  shared.PoolMode
 	fence lane.FenceMode
 	base  shard.Settings
 	full  []shard.HostSetting // the whole list of hosts
@@ -51,12 +51,12 @@ func pick[T any](r *rand.Rand, of ...T) T { return of[r.IntN(len(of))] }
 
 func drawPlan(r *rand.Rand, loops int) plan {
 	p := plan{loops: 1 + r.IntN(2), servers: 2 + r.IntN(3), clients: 2 + r.IntN(4), scenarios: 1 + r.IntN(5)}
-	p.mode = pick(r, shared.Transaction, shared.Transaction, shared.Session)
+	p.mode = pick(r, shared.TransactionMode, shared.TransactionMode, shared.SessionMode)
 	p.fence = pick(r, lane.FenceAuto, lane.FenceAuto, lane.FenceAuto, lane.FenceAuto, lane.FenceAuto, lane.FenceAlways, lane.FenceOff)
 	p.size, p.wait, p.dial = 2+r.IntN(4), time.Duration(1+r.IntN(5))*time.Second, time.Duration(1+r.IntN(4))*time.Second
 	p.silence = pick(r, 2*time.Second, 10*time.Second)
 	if p.crowded = r.IntN(4) == 0; p.crowded {
-		p.loops, p.clients, p.size, p.scenarios, p.mode = 1, 6+r.IntN(5), 1+r.IntN(2), min(p.scenarios, 3), shared.Transaction
+		p.loops, p.clients, p.size, p.scenarios, p.mode = 1, 6+r.IntN(5), 1+r.IntN(2), min(p.scenarios, 3), shared.TransactionMode
 	}
 	p.reconnect = 2 * time.Second
 	p.conc, p.min = 1+r.IntN(8), r.IntN(3)
@@ -131,7 +131,7 @@ func (p *plan) lists(s *server) bool {
 func (p *plan) named() bool { return p.full[0].Addr[0] == 'd' }
 
 func (p *plan) spec(sh *shard.Shard) *lane.PoolSpec {
-	return &lane.PoolSpec{Shard: sh, Size: p.size, DBName: "db", Source: auth.NewCredentials("", ""), Dial: p.dial, WaitLimit: p.wait, Fence: p.fence, Mode: "simulated", Session: p.mode == shared.Session,
+	return &lane.PoolSpec{Shard: sh, Size: p.size, DBName: "db", Source: auth.NewCredentials("", ""), Dial: p.dial, WaitLimit: p.wait, Fence: p.fence, Mode: "simulated", Session: p.mode == shared.SessionMode,
 		Limits: pool.Config{MinSize: p.min, RetryMax: time.Second, Concurrency: p.conc, PoolSize: p.size, IdleTimeout: 5 * time.Second}}
 }
 

@@ -19,6 +19,7 @@ import (
 	"fencepost/actors/admin"
 	"fencepost/actors/backend"
 	"fencepost/actors/backend/cancellease"
+	"fencepost/actors/backend/serversession"
 	"fencepost/actors/channels"
 	"fencepost/actors/frontend"
 	"fencepost/actors/frontend/cancelkey"
@@ -26,17 +27,17 @@ import (
 	"fencepost/actors/lane"
 	"fencepost/actors/monitor"
 	"fencepost/actors/shard"
-	"fencepost/actors/shard/known"
+	"fencepost/actors/shard/shardstate"
 	"fencepost/actors/shard/source"
-	"fencepost/actors/strategy"
 	"fencepost/cluster"
 	"fencepost/internal/auth"
-	"fencepost/internal/catalog/watch"
+	"fencepost/internal/catalog/catalogcache"
+	"fencepost/internal/commitoutcome"
 	"fencepost/internal/eventloop"
-	"fencepost/internal/outcome"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/replay"
 	"fencepost/internal/role"
+	"fencepost/internal/supervision"
 	"fencepost/internal/wire"
 	"fencepost/test/kit/actortest"
 	"fencepost/test/kit/memconn"
@@ -89,9 +90,9 @@ type process struct {
 	stood     time.Duration // until thawed
 	thawed    time.Time
 	lessons   []lesson
-	unread    []lesson     // in a state file that is late
-	lateFile  known.Record // a state file that was read late …
-	lateAt    time.Time    // … and when
+	unread    []lesson          // in a state file that is late
+	lateFile  shardstate.Record // a state file that was read late …
+	lateAt    time.Time         // … and when
 	stale     staleness
 	served    written         // the last write that it has acknowledged
 	first     time.Time       // when it acknowledged one first
@@ -222,7 +223,7 @@ var builtIn = actortest.Names(actortest.NewSystem())
 
 // start spawns the tree.
 func (w *process) start() {
-	catalogs := watch.NewRegistry(10*time.Second, zerolog.Nop())
+	catalogs := catalogcache.NewRegistry(10*time.Second, zerolog.Nop())
 	log := zerolog.New(simLog{w}).Level(zerolog.InfoLevel)
 	seed := w.rand.Uint64()
 	var err error
@@ -240,29 +241,29 @@ func (w *process) start() {
 	ids, clients, cancels := &atomic.Uint64{}, &atomic.Int64{}, &atomic.Int64{}
 	next := func() uint64 { return ids.Add(1) }
 	w.laneDeps = &lane.Deps{Loops: w.plan.loops, Budgets: w.budgets, Log: log, NextID: next, ShardOf: w.shardOf,
-		Backend: &backend.Deps{Group: w.group, Dialer: dialer{w}, Commits: &backend.ServerCommits{Dialer: dialer{w}}, Names: backend.BaseNames, Log: log, Cancels: cancels,
+		Backend: &backend.Deps{Group: w.group, Dialer: dialer{w}, Commits: &backend.ServerCancelCoordinator{Dialer: dialer{w}}, Names: serversession.DefaultTrackedParams, Log: log, Cancels: cancels,
 			CancelLimit: func() time.Duration { return time.Second }, CancelVanished: func() bool { return true },
 			Leases: func() backend.CancelLeases { return &cancellease.Machine{} }}}
-	w.deps = &shared.Deps{Settings: &w.settings, Names: backend.BaseNames, Clients: clients, Draining: &atomic.Bool{}, NextID: next, Version: "simulated", Log: log}
+	w.deps = &shared.Deps{Settings: &w.settings, TrackedParams: serversession.DefaultTrackedParams, ClientCount: clients, Draining: &atomic.Bool{}, NextID: next, Version: "simulated", Log: log}
 	w.deps.Failovers = new(shared.FailoverLog)
-	w.deps.Judge = outcome.Decide
+	w.deps.DecideCommitOutcome = commitoutcome.Decide
 	if w.judge != nil {
-		w.deps.Judge = w.judge
+		w.deps.DecideCommitOutcome = w.judge
 	}
 	w.spec.Store(w.plan.spec(w.shard))
 	w.settings.Store(&shared.Settings{
-		MaxClients: 1000, Access: auth.NewAccess(auth.Trust, nil, nil, nil),
+		MaxClients: 1000, Access: auth.NewClientPolicy(auth.Trust, nil, nil, nil),
 		Route: func(database, user string) (*shared.Route, *pgerr.Error) {
-			return w.diverted(&shared.Route{Catalog: catalogs.Watch("main", database), Pool: lane.PoolKey{Database: database, ServerUser: user}, Spec: w.spec.Load(), Mode: w.plan.mode, TimeLimits: w.plan.limits, Failover: w.policy()}), nil
+			return w.diverted(&shared.Route{CatalogWatch: catalogs.GetOrCreate("main", database), Pool: lane.PoolKey{Database: database, ServerUser: user}, Spec: w.spec.Load(), Mode: w.plan.mode, TimeLimits: w.plan.limits, Failover: w.policy()}), nil
 		},
-		TimeLimits: w.plan.limits != shared.TimeLimits{},
+		HasTimeLimits: w.plan.limits != shared.TimeLimits{},
 	})
 	w.deps.PeerID.Store(1)
-	w.root, err = actortest.Tree(w.system, strategy.ByChild(func(child *actor.PID) actor.SupervisorStrategy {
+	w.root, err = actortest.Tree(w.system, supervision.PerChildStrategy(func(child *actor.PID) actor.SupervisorStrategy {
 		if child.Equal(w.shardPID) {
-			return strategy.Restart(log)
+			return supervision.RestartStrategy(log)
 		}
-		return strategy.Resume(log)
+		return supervision.ResumeStrategy(log)
 	}), func(spawn actortest.Spawn) { w.grow(spawn, log) })
 	if err != nil {
 		panic(err)
@@ -309,7 +310,7 @@ func (w *process) grow(spawn actortest.Spawn, log zerolog.Logger) {
 	}
 	loops := w.group.Loops()
 	control := loops[w.plan.loops]
-	w.deps.Cancel = spawn("cancel", actor.PropsFromProducer(func() actor.Actor { return &cancelkey.Table{Log: log, Keys: cancelkey.NewKeys()} }, on(loops[0])...))
+	w.deps.CancelRegistry = spawn("cancel", actor.PropsFromProducer(func() actor.Actor { return &cancelkey.Registry{Log: log, State: cancelkey.NewRegistryState()} }, on(loops[0])...))
 	for i, l := range loops[:w.plan.loops] {
 		w.lanes = append(w.lanes, spawn(fmt.Sprintf("lanes-%d", i), lane.LanesProps(&lane.Lanes{Deps: w.laneDeps, Loop: l}).Configure(actor.WithReceiverMiddleware(w.drops))))
 	}
@@ -319,8 +320,8 @@ func (w *process) grow(spawn actortest.Spawn, log zerolog.Logger) {
 		w.deps.Barrier = spawn("barrier", w.barrier(loops[0], log))
 	}
 	if w.listeners {
-		w.deps.ChannelMark = fmt.Sprint("mark", w.birth)
-		w.deps.Channels = spawn("channels", channels.Props(&channels.Channels{Lanes: w.lanes[0], Loop: loops[0], Mark: w.deps.ChannelMark, Log: log}))
+		w.deps.MarkerChannel = fmt.Sprint("mark", w.birth)
+		w.deps.Channels = spawn("channels", channels.Props(&channels.Channels{Lanes: w.lanes[0], Loop: loops[0], Mark: w.deps.MarkerChannel, Log: log}))
 	}
 	if w.plan.members > 1 {
 		w.fleet = spawn("fleet", actor.PropsFromProducer(func() actor.Actor { return newGossip(w) }, on(control)...))
@@ -372,7 +373,7 @@ func (w *process) admit(loop int, s wire.Startup) (*memconn.Conn, error) {
 	w.mu.Lock()
 	w.front = append(w.front, theirs)
 	w.mu.Unlock()
-	w.system.Root.Send(w.sessions[loop], &shared.Admit{Socket: sock, Startup: s, Since: time.Now(), Timeout: 20 * time.Second})
+	w.system.Root.Send(w.sessions[loop], &shared.AcceptedClient{Socket: sock, Startup: s, AcceptedAt: time.Now(), LoginTimeout: 20 * time.Second})
 	return theirs, nil
 }
 
@@ -415,7 +416,7 @@ func (w *process) stop() {
 	for _, p := range w.sessions {
 		w.stopActor(p)
 	}
-	w.stopActor(w.deps.Cancel)
+	w.stopActor(w.deps.CancelRegistry)
 	if w.fresh {
 		w.stopActor(w.deps.Barrier)
 	}
@@ -503,8 +504,8 @@ func (w *process) settled() {
 }
 
 // policy is the failover settings of a history. In one of three the operator is wrong about a function, and the READ ONLY block must hold.
-func (w *world) policy() replay.Policy {
-	p := replay.Policy{Enabled: w.seed%7 != 0, Sessions: w.seed%2 == 0, Transactions: w.seed%5 < 2, MaxReconnect: w.plan.reconnect, MaxBytes: 16 << 10}
+func (w *world) policy() replay.FailoverPolicy {
+	p := replay.FailoverPolicy{Enabled: w.seed%7 != 0, Sessions: w.seed%2 == 0, Transactions: w.seed%5 < 2, MaxReconnect: w.plan.reconnect, MaxBytes: 16 << 10}
 	p.ResolvesCommits = w.resolves
 	if w.seed%3 == 0 {
 		p.Functions = []string{"public.write"}

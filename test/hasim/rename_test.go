@@ -49,7 +49,7 @@ func (w *world) newShard() *shard.Shard {
 		servers = append(servers, fmt.Sprint("server ", s.n))
 	}
 	handle := shard.NewShard(w.shardName())
-	handle.SetServers(servers, "db")
+	handle.SetServersAndDatabases(servers, "db")
 	return handle
 }
 
@@ -57,7 +57,7 @@ func (w *world) newShard() *shard.Shard {
 func (w *process) replaceShard() {
 	next, oldPID := w.newShard(), w.shardPID
 	if !w.off(noInheritance) {
-		next.InheritFrom([]shard.Knowledge{w.shard.Knowledge()})
+		next.InheritMatchingRecords([]shard.SharedRecord{w.shard.SharedRecord()})
 	}
 	w.mu.Lock()
 	w.shard = next

@@ -9,7 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"fencepost/internal/outcome"
+	"fencepost/internal/commitoutcome"
 )
 
 // The histories with resolve_commits: the scenarios that leave commits unanswered, and the controls that the oracle must catch.
@@ -207,36 +207,36 @@ var wrongJudges = []struct {
 	name, scenario string
 	seed           uint64
 	shows          string
-	judge          outcome.Judge
+	judge          commitoutcome.DecideFunc
 }{
 	{"the status alone", "commits, failover", 10, "the answering primary", believeStatus},
 	{"every table is logged", "commits, failover", 127, "the answering primary",
-		func(c outcome.Case, f outcome.Findings, t outcome.Testimony) outcome.Verdict {
+		func(c commitoutcome.InDoubtTransaction, f commitoutcome.StatusReport, t commitoutcome.ContinuityEvidence) commitoutcome.Verdict {
 			f.TableIsLogged = true
-			return outcome.Decide(c, f, t)
+			return commitoutcome.Decide(c, f, t)
 		}},
 	{"any WAL receiver will do", "commits, unseen restart", 13, "the answering primary",
-		func(c outcome.Case, f outcome.Findings, t outcome.Testimony) outcome.Verdict {
-			t.Stream = outcome.Stream{To: f.Server.RecoveryEnd, Source: c.Server}
-			return outcome.Decide(c, f, t)
+		func(c commitoutcome.InDoubtTransaction, f commitoutcome.StatusReport, t commitoutcome.ContinuityEvidence) commitoutcome.Verdict {
+			t.ReceivedWAL = commitoutcome.WALRangeOfOneStream{To: f.Run.RecoveryEndLSN, Upstream: c.LostRun}
+			return commitoutcome.Decide(c, f, t)
 		}},
 	{"a visible commit is replicated", "commits, lost connections", 5, "no synchronous standby has it",
-		func(c outcome.Case, f outcome.Findings, t outcome.Testimony) outcome.Verdict {
-			f.NamesStandbys = false
-			return outcome.Decide(c, f, t)
+		func(c commitoutcome.InDoubtTransaction, f commitoutcome.StatusReport, t commitoutcome.ContinuityEvidence) commitoutcome.Verdict {
+			f.HasSyncStandbys = false
+			return commitoutcome.Decide(c, f, t)
 		}},
 	{"a promotion loses every commit", "commits, failover", 6, "was written by",
-		func(c outcome.Case, f outcome.Findings, t outcome.Testimony) outcome.Verdict {
-			c.Receipt.Position = f.Server.RecoveryEnd
-			return outcome.Decide(c, f, t)
+		func(c commitoutcome.InDoubtTransaction, f commitoutcome.StatusReport, t commitoutcome.ContinuityEvidence) commitoutcome.Verdict {
+			c.Receipt.InsertLSN = f.Run.RecoveryEndLSN
+			return commitoutcome.Decide(c, f, t)
 		}},
 }
 
-func believeStatus(_ outcome.Case, f outcome.Findings, _ outcome.Testimony) outcome.Verdict {
-	if f.Status == outcome.StatusCommitted {
-		return outcome.Verdict{Result: outcome.Committed}
+func believeStatus(_ commitoutcome.InDoubtTransaction, f commitoutcome.StatusReport, _ commitoutcome.ContinuityEvidence) commitoutcome.Verdict {
+	if f.Status == commitoutcome.StatusCommitted {
+		return commitoutcome.Verdict{Result: commitoutcome.Committed}
 	}
-	return outcome.Verdict{Result: outcome.NotCommitted}
+	return commitoutcome.Verdict{Result: commitoutcome.NotCommitted}
 }
 
 // Each wrong judge is caught, in a history that is clean with the right one.

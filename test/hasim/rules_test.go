@@ -90,7 +90,7 @@ var rules = []rule{
 		return m
 	}},
 	{name: "writes wait while a promotion is contested", only: "promoted by mistake", copies: true, shows: "while the old primary", plan: func(p *plan) {
-		p.base.Election.OnPromotion = election.Follow
+		p.base.Election.OnPromotion = election.FollowPromotion
 	}},
 	{name: "a clone that has lost is not elected", only: "clone", copies: true, shows: "a copy that has lost", told: observing(func(p *process, o *role.Observation) {
 		// The shard is told that the clone is a standby as long as it has a primary, which hides the conflict from it.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"fencepost/internal/outcome"
+	"fencepost/internal/commitoutcome"
 )
 
 // The servers' transaction IDs in histories with resolve_commits. As in PostgreSQL, recovery knows only the IDs in the WAL that it has
@@ -147,7 +147,7 @@ func (s transactions) Receipt(pid uint32) (xid, position uint64) {
 	return xid, s.wal.lastRecord().lsn
 }
 
-func (s transactions) Status(pid uint32, xid uint64) outcome.Status {
+func (s transactions) Status(pid uint32, xid uint64) commitoutcome.XactStatus {
 	s.w.mu.Lock()
 	defer s.w.mu.Unlock()
 	if s.wal.run == nil || xid == 0 {
@@ -163,19 +163,19 @@ func (s transactions) Status(pid uint32, xid uint64) outcome.Status {
 
 func (s transactions) HasUnloggedTable() bool { return s.w.plan.hasUnloggedTable }
 
-func (s *server) statusOf(xid uint64) outcome.Status {
+func (s *server) statusOf(xid uint64) commitoutcome.XactStatus {
 	if xid > s.wal.run.lastEnded {
-		return outcome.StatusOpen
+		return commitoutcome.StatusInProgress
 	}
 	for _, t := range s.wal.run.open {
 		if t.xid == xid {
-			return outcome.StatusOpen
+			return commitoutcome.StatusInProgress
 		}
 	}
 	for r := s.wal.head; r != nil && r.lastXID >= xid; r = r.prev {
 		if r.committedXID == xid {
-			return outcome.StatusCommitted
+			return commitoutcome.StatusCommitted
 		}
 	}
-	return outcome.StatusAborted
+	return commitoutcome.StatusAborted
 }

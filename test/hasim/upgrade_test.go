@@ -76,8 +76,8 @@ func (w *process) joinSibling() {
 	}
 	if !q.frozen.Load() {
 		w.inherit(q, 0)
-		w.shard.InheritFrom(q.knowledge())
-		w.oracle.offered(w.shard.Knowledge().Record)
+		w.shard.InheritMatchingRecords(q.knowledge())
+		w.oracle.offered(w.shard.SharedRecord().Record)
 	}
 	w.keepSharing(q)
 }
@@ -106,14 +106,14 @@ func (w *process) share() {
 }
 
 func (w *process) learnFrom(q *process) {
-	for _, r := range w.shard.Knowledge().Among(q.knowledge()) {
+	for _, r := range w.shard.SharedRecord().RecordsOfSameShard(q.knowledge()) {
 		w.system.Root.Send(w.shardPID, &shard.Learn{Record: r})
 	}
 }
 
 // knowledge is what another process receives from this one.
-func (w *process) knowledge() (received []shard.Knowledge) {
-	text, err := json.Marshal([]shard.Knowledge{w.shard.Knowledge()})
+func (w *process) knowledge() (received []shard.SharedRecord) {
+	text, err := json.Marshal([]shard.SharedRecord{w.shard.SharedRecord()})
 	if err == nil {
 		err = json.Unmarshal(text, &received)
 	}

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"fencepost/internal/outcome"
+	"fencepost/internal/commitoutcome"
 )
 
 // The oracle for resolve_commits. It does not read Fencepost's verdicts. It knows which primary was queried about a transaction ID, and
@@ -14,7 +14,7 @@ import (
 type inquiry struct {
 	of     *reign
 	sent   time.Time
-	status outcome.Status
+	status commitoutcome.XactStatus
 }
 
 // commitCounts say what has become of unanswered commits.
@@ -98,9 +98,9 @@ func (w *world) verifyCommits(survivor *server) {
 	}
 	for _, p := range slices.Concat(w.members, w.killed) {
 		outcomes := p.deps.Failovers.Failovers().Outcomes
-		w.commits.found += int(outcomes[outcome.Committed.String()])
-		w.commits.notFound += int(outcomes[outcome.NotCommitted.String()])
-		w.commits.unknown += int(outcomes[outcome.Unknown.String()])
+		w.commits.found += int(outcomes[commitoutcome.Committed.String()])
+		w.commits.notFound += int(outcomes[commitoutcome.NotCommitted.String()])
+		w.commits.unknown += int(outcomes[commitoutcome.Unknown.String()])
 	}
 }
 
@@ -122,7 +122,7 @@ func (w *world) verifyCommit(t *transaction, surviving *record) {
 		}
 		return
 	}
-	if t.inquiry.status == outcome.StatusCommitted {
+	if t.inquiry.status == commitoutcome.StatusCommitted {
 		w.commits.reusedIDs++
 	}
 	switch {

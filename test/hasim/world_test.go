@@ -161,7 +161,7 @@ func newWorld(s setup) *world {
 	}
 	w.errs = rand.New(rand.NewPCG(s.seed, 16))
 	if !s.noCopies && w.errs.IntN(2) == 0 {
-		w.plan.holds, w.plan.base.Election.OnPromotion = true, election.Hold
+		w.plan.holds, w.plan.base.Election.OnPromotion = true, election.HoldOnPromotion
 	}
 	if s.hasWAL() {
 		w.chance, w.origin = rand.New(rand.NewPCG(s.seed, 15)), &record{lsn: 0x1000080}
@@ -183,7 +183,7 @@ func newWorld(s setup) *world {
 		w.plan.files = w.plan.files || w.hands.IntN(4) == 0
 	}
 	if s.listeners || s.fresh {
-		w.plan.mode = shared.Transaction
+		w.plan.mode = shared.TransactionMode
 	}
 	w.hireManager()
 	if s.without != nil && s.without.plan != nil {

@@ -13,12 +13,12 @@ var areas = []area{
 		"actors/backend/dial.go",
 	}},
 	{"bytes pass no mailbox", []string{
-		"internal/eventloop/conn_read.go", "internal/eventloop/conn_write.go", "actors/backend/stream.go", "actors/frontend/answer.go",
+		"internal/eventloop/conn_read.go", "internal/eventloop/conn_write.go", "actors/backend/stream.go", "actors/frontend/serveranswers.go",
 		"actors/frontend/relay.go",
 	}},
 	{"one holder at a time", []string{
-		"actors/backend/clean.go", "actors/backend/holder.go", "actors/backend/serversession.go", "actors/frontend/inspect.go",
-		"actors/frontend/lease.go", "actors/frontend/settle.go", "actors/frontend/verdict.go", "actors/frontend/relay/effects.go",
+		"actors/backend/cleanup/*.go", "actors/backend/holder.go", "actors/backend/serversession/*.go", "actors/frontend/inspect.go",
+		"actors/frontend/lease.go", "actors/frontend/aftertransaction.go", "actors/frontend/maysessionend.go", "actors/frontend/relay/sessioneffects.go",
 		"actors/frontend/relay/lease.go", "actors/lane/leases.go", "actors/lane/pool/step.go",
 	}},
 	{"a write needs a proof", []string{
@@ -28,25 +28,26 @@ var areas = []area{
 		"actors/backend/backend.go", "actors/lane/doubts.go", "actors/shard/shard.go",
 	}},
 	{"the floor does not sink", []string{
-		"actors/shard/election/decide.go", "actors/shard/election/floor.go", "actors/shard/election/learn.go", "actors/shard/keeper.go",
-		"actors/shard/record.go", "actors/shard/store/store.go",
+		"actors/shard/election/decide.go", "actors/shard/election/floor.go", "actors/shard/election/mergerecord.go", "actors/shard/statefileio.go",
+		"actors/shard/propagaterecordfacts.go", "actors/shard/statefile/statefile.go",
 	}},
 	{"no commit is sent twice", []string{
-		"actors/frontend/guard.go", "actors/frontend/loss.go", "actors/frontend/replay.go", "actors/frontend/resolve.go",
-		"internal/outcome/verdict.go", "internal/replay/*.go",
+		"actors/frontend/failover.go", "actors/frontend/failover/*.go", "actors/frontend/loss.go",
+		"internal/commitoutcome/verdict.go", "internal/replay/*.go",
 	}},
 	{"a cancel stays with its client", []string{
-		"actors/backend/cancel.go", "actors/backend/cancellease/*.go", "actors/frontend/cancel.go", "actors/frontend/cancelkey/keys.go",
-		"actors/frontend/cancelkey/table.go",
+		"actors/backend/cancel.go", "actors/backend/canceldial.go", "actors/backend/cancelsender.go",
+		"actors/backend/cancellease/*.go", "actors/frontend/cancel.go", "actors/frontend/cancelkey/keyformat.go",
+		"actors/frontend/cancelkey/registry.go",
 	}},
 	{"one reader in each direction", []string{
 		"internal/conversation/*.go", "internal/request/message.go", "internal/request/reader.go", "internal/request/request.go",
 	}},
 	{"a panic stays with its owner", []string{
-		"actors/strategy/*.go", "internal/guard/*.go",
+		"internal/guard/*.go", "internal/supervision/*.go",
 	}},
 	{"logins", []string{
-		"actors/frontend/login.go", "actors/frontend/login/identify.go", "actors/frontend/login/startup.go", "internal/auth/*.go",
+		"actors/frontend/login.go", "actors/frontend/login/authenticate.go", "actors/frontend/login/login.go", "internal/auth/*.go",
 	}},
 	{"HBA rules", []string{
 		"internal/auth/hba/*.go",

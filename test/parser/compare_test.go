@@ -35,24 +35,25 @@ var (
 // verdict is what both readers say about a text where no code of the database is suspect.
 type verdict struct {
 	facts   sqltext.Facts
-	effects catalog.Effects
+	effects catalog.EffectFlags
 }
 
 func judge(sql string) verdict {
-	return verdict{sqltext.Read([]byte(sql), nil), catalog.TextOnly.Reach([]byte(sql)).Does}
+	return verdict{sqltext.Analyze([]byte(sql), nil), catalog.AssumeHarmless.IndirectEffectsOf([]byte(sql)).Flags}
 }
 
 func (v verdict) pinsOrRefuses() bool {
-	return v.facts.May(sqltext.Sticks|sqltext.Leaves) || v.effects&(catalog.Sticks|catalog.SetsComputed|catalog.ReadsSequences) != 0
+	return v.facts.MayAffectSession(sqltext.LeavesInvisibleState|sqltext.PinsSession) ||
+		v.effects&(catalog.LeavesHiddenState|catalog.SetsComputedName|catalog.ReadsCurrval) != 0
 }
 
 // protections are functions of one argument, with the effects of which one keeps their state from the next client.
-var protections = map[string]catalog.Effects{
-	probe:              catalog.Sticks | catalog.Opaque,
-	"pg_advisory_lock": catalog.TakesLocks,
-	"pg_backup_start":  catalog.Sticks | catalog.MayStick,
-	"nextval":          catalog.Draws,
-	"currval":          catalog.ReadsSequences | catalog.Opaque,
+var protections = map[string]catalog.EffectFlags{
+	probe:              catalog.LeavesHiddenState | catalog.RunsOpaqueCode,
+	"pg_advisory_lock": catalog.MayTakeSessionLock,
+	"pg_backup_start":  catalog.LeavesHiddenState | catalog.MayLeaveHiddenState,
+	"nextval":          catalog.AdvancesSequence,
+	"currval":          catalog.ReadsCurrval | catalog.RunsOpaqueCode,
 }
 
 // comparison counts what it has compared, so that a test can show that it had something to compare.
@@ -76,14 +77,14 @@ func (c *comparison) compareStatements(sql string) (tree string) {
 	}
 	c.statements++
 	v, count := judge(sql), strings.Count(tree, `{"stmt":`)
-	isCertain := v.facts.Kind != sqltext.Opaque && !hasInnerList.MatchString(tree)
-	if isCertain && int(v.facts.Statements) != count {
-		c.Errorf("%q: %d statements, want %d", sql, v.facts.Statements, count)
+	isCertain := v.facts.Kind != sqltext.KindUnknown && !hasInnerList.MatchString(tree)
+	if isCertain && int(v.facts.StatementCount) != count {
+		c.Errorf("%q: %d statements, want %d", sql, v.facts.StatementCount, count)
 	}
-	if commits.MatchString(tree) && v.facts.Block != sqltext.MayCommit {
+	if commits.MatchString(tree) && v.facts.TxnEffect != sqltext.MayCommit {
 		c.Errorf("%q: the commit is missed", sql)
 	}
-	defines := v.effects&catalog.Defines != 0
+	defines := v.effects&catalog.RunsDDL != 0
 	if count == 1 && strings.Contains(tree, `{"stmt":{"IndexStmt"`) && defines != indexCode.MatchString(tree) {
 		c.Errorf("%q: outdates the catalog: %t", sql, defines)
 	}
@@ -150,10 +151,11 @@ func (c *comparison) compareCall(sql string, as func(function string) verdict) {
 	if hasTreat.MatchString(sql) {
 		return
 	}
-	if !as(probe).facts.May(sqltext.Sticks) || as(probe).effects&catalog.Sticks == 0 {
+	if !as(probe).facts.MayAffectSession(sqltext.LeavesInvisibleState) || as(probe).effects&catalog.LeavesHiddenState == 0 {
 		c.Errorf("%q: the call is doubted", sql)
 	}
-	if !as("set_config").facts.May(sqltext.Sets|sqltext.Sticks|sqltext.Reinterprets) && !endsWithTrue.MatchString(sql) {
+	if !as("set_config").facts.MayAffectSession(sqltext.ChangesSettings|sqltext.LeavesInvisibleState|sqltext.AffectsParsing) &&
+		!endsWithTrue.MatchString(sql) {
 		c.Errorf("%q: set_config is missed", sql)
 	}
 }

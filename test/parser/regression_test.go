@@ -53,10 +53,10 @@ func TestRegressionSuite(t *testing.T) {
 
 // replaceNames tries the probe for each name before a parenthesis, after a dot or after AS.
 func (c *comparison) replaceNames(sql string) {
-	l := sqltext.Lex([]byte(sql))
+	l := sqltext.NewLexer([]byte(sql))
 	var last sqltext.Token
-	for t := l.Next(); t.Class != sqltext.End; last, t = t, l.Next() {
-		if t.IsName() && (l.Peek().Sign == '(' || last.Sign == '.' || l.Is(last, "as")) {
+	for t := l.Next(); t.Class != sqltext.EndOfText; last, t = t, l.Next() {
+		if t.IsName() && (l.Peek().Char == '(' || last.Char == '.' || l.Is(last, "as")) {
 			c.compareProbe(sql[:t.Start] + probe + sql[t.End:])
 		}
 	}

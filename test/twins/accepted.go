@@ -24,6 +24,7 @@ const (
 	cancelledAtClose      listed = "closes its socket without Terminate"
 	reusedParse           listed = "may run as it was parsed before"
 	answersAfterTerminate listed = "sends Terminate and waits"
+	recreatedType         listed = "0A000 instead of 42704"
 )
 
 // accepted is all that may differ between the twins, and what exactly is accepted. The scripts bring about each of them.
@@ -46,6 +47,7 @@ var accepted = []struct {
 	{missedCode, "a client has lost what a function set in an earlier transaction, after DDL that Fencepost has not seen"},
 	{processNumber, "a number that is constant within a transaction, and that no other open transaction has"},
 	{sharedStatements, "only texts that a client of the script has parsed, and Fencepost's own"},
+	{recreatedType, "the error for a changed result type, where the direct session fails because the old type is gone"},
 
 	// events.go, numbers.go
 	{lostNumbers, "the direct session runs DISCARD SEQUENCES between two transactions, if the server connection may have changed hands"},

@@ -110,6 +110,27 @@ func TestMadeUpAnswersDiffer(t *testing.T) {
 	}
 }
 
+// Which error Fencepost gives depends on when it has read the catalog, so the answers are forged.
+func TestErrorsForARecreatedType(t *testing.T) {
+	const createDomain = `CREATE DOMAIN own.amount AS numeric(14,3)`
+	r := start(t, *version, false)
+	s := Script{Pool: 1, Setup: []string{createDomain}, Logins: []int{0}, Steps: []Step{
+		prepares("s", shows(`SELECT 1::own.amount`)), past(`DROP DOMAIN own.amount; ` + createDomain), runs("s"),
+	}}
+	for answer, want := range map[string]bool{
+		"ERROR 0A000 cached plan must not change result type": true,
+		"ERROR 0A000 something else":                          false,
+	} {
+		rec := directly(t, r, s)
+		rec.seen[2][0] = []string{answer}
+		o, err := r.explain(rec)
+		try.Must(t, err)
+		if isAccepted := o.Difference == nil; isAccepted != want {
+			t.Errorf("%s: accepted %v, want %v; difference: %v", answer, isAccepted, want, o.Difference)
+		}
+	}
+}
+
 func TestSeedGivesOneScript(t *testing.T) {
 	for seed := range uint64(100) {
 		if !reflect.DeepEqual(Generate(seed), Generate(seed)) || reflect.DeepEqual(Generate(seed), Generate(seed+1)) {

@@ -35,6 +35,7 @@ var answerRules = []struct {
 	{missedCode, (*replay).isLostByMissedCode},
 	{processNumber, (*replay).isOwnServerProcess},
 	{sharedStatements, (*replay).isListOfSharedStatements},
+	{recreatedType, (*replay).isErrorForRecreatedType},
 }
 
 // acceptsAnswer reports whether a difference in the present step is a documented one, and counts it.
@@ -145,6 +146,11 @@ func (r *replay) isOwnServerProcess(d *Difference, in circumstances) bool {
 	}
 	r.serverProcesses[who] = process
 	return true
+}
+
+// isErrorForRecreatedType accepts the error that a direct session would give too, if it had analyzed the statement again.
+func (r *replay) isErrorForRecreatedType(d *Difference, _ circumstances) bool {
+	return d.isOnly("ERROR 0A000 cached plan must not change result type", "ERROR 42704 type with OID OID does not exist")
 }
 
 // restoresStartupSetting matches the statements that Fencepost prepares to give a client its startup settings after a reset.

@@ -87,10 +87,23 @@ func (g *generator) inEitherProtocol(effect Effect, texts ...string) (messages [
 func (g *generator) insert(step Step) {
 	for _, i := range g.Perm(len(g.script.Steps)) {
 		before := g.script.Steps[i]
-		if before.Client != outside && before.Leave == stays && before.Messages[len(before.Messages)-1].endsBatch() {
+		endsRequest := before.Client != outside && before.Leave == stays && before.Messages[len(before.Messages)-1].endsBatch()
+		if endsRequest && !g.nextSetsTempBuffers(i) {
 			step.Client = before.Client
 			g.script.Steps = slices.Insert(g.script.Steps, i+1, step)
 			return
 		}
 	}
+}
+
+// nextSetsTempBuffers reports whether the client of step i sets temp_buffers in its next step. That must stay the first statement of its
+// transaction (see setTempBuffers).
+func (g *generator) nextSetsTempBuffers(i int) bool {
+	setsTempBuffers := func(m Message) bool { return strings.HasPrefix(m.SQL, "SET temp_buffers") }
+	for _, next := range g.script.Steps[i+1:] {
+		if next.Client == g.script.Steps[i].Client {
+			return slices.ContainsFunc(next.Messages, setsTempBuffers)
+		}
+	}
+	return false
 }

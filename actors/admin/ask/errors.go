@@ -9,13 +9,13 @@ import (
 	"fencepost/internal/pgerr"
 )
 
-// ErrInterrupted ends the context of a command whose client has sent a cancel request.
+// ErrInterrupted is the cause with which a command's context is cancelled when its client sends a cancel request.
 var ErrInterrupted = errors.New("interrupted")
 
-// silent is the error of loops that did not answer in time.
-type silent struct{ loops []int }
+// loopTimeoutError lists the event loops that did not answer in time.
+type loopTimeoutError struct{ loops []int }
 
-func (s *silent) Error() string {
+func (s *loopTimeoutError) Error() string {
 	words := make([]string, len(s.loops))
 	for i, n := range s.loops {
 		words[i] = fmt.Sprint(n)
@@ -23,19 +23,19 @@ func (s *silent) Error() string {
 	return "no answer in time from event loop " + strings.Join(words, ", ")
 }
 
-// SilentShard is the error of a shard whose actor did not answer in time.
-type SilentShard struct{ Name string }
+// ShardTimeoutError is the error of a shard whose actor did not answer in time.
+type ShardTimeoutError struct{ Name string }
 
-func (s *SilentShard) Error() string {
+func (s *ShardTimeoutError) Error() string {
 	return "no answer in time from the part of Fencepost that tracks shard " + s.Name
 }
 
-var errSilentFleet = pgerr.ConsoleError("no answer in time from the part of Fencepost that tracks the fleet")
+var errFleetTimeout = pgerr.ConsoleError("no answer in time from the part of Fencepost that tracks the fleet")
 
-// AsError is what a client is told of err.
-func AsError(err error) *pgerr.Error {
-	var quiet *silent
-	var shard *SilentShard
+// ToClientError converts err into the error that a console client receives.
+func ToClientError(err error) *pgerr.Error {
+	var quiet *loopTimeoutError
+	var shard *ShardTimeoutError
 	switch {
 	case errors.As(err, &quiet):
 		return pgerr.ConsoleError(quiet.Error()).WithHint("The event loop is stuck or overloaded: see SHOW LOOPS and the log. It carries the command out when it responds again.")
@@ -51,8 +51,8 @@ func AsError(err error) *pgerr.Error {
 	return pgerr.As(err)
 }
 
-// InOneLine is an error as the rows of other members have it.
-func InOneLine(e *pgerr.Error) string {
+// ErrorAsOneLine joins an error's message and detail into one line, the form in which a member reports an error to other members.
+func ErrorAsOneLine(e *pgerr.Error) string {
 	if e.Detail == "" {
 		return e.Message
 	}

@@ -12,15 +12,15 @@ import (
 type ShardRef struct {
 	Name string
 	PID  *actor.PID
-	// Reach is as of the moment when the shards were listed.
-	Reach       shard.Reach
-	View        *shard.View // likewise
-	IsStatic    bool        // it tracks no primary
-	FormerNames []string    // of the shards whose place it has taken in reloads, unless they are in use again
+	// Availability is as it was when the shards were listed.
+	Availability shard.Reachability
+	View         *shard.View // also as it was when the shards were listed
+	IsStatic     bool        // the shard tracks no primary
+	FormerNames  []string    // names of the shards that it has replaced in reloads, except names that are in use again
 }
 
 // FindShard finds a shard by its name.
-func FindShard(ops Process, name string) (ShardRef, bool) {
+func FindShard(ops ProcessActors, name string) (ShardRef, bool) {
 	for _, r := range ops.Shards() {
 		if r.Name == name {
 			return r, true
@@ -29,42 +29,44 @@ func FindShard(ops Process, name string) (ShardRef, bool) {
 	return ShardRef{}, false
 }
 
-// Described is a shard's description; Row is nil if its actor did not answer in time.
-type Described struct {
+// ShardReply is a shard's description; Row is nil if its actor did not answer in time.
+type ShardReply struct {
 	Name string
 	Row  *shard.Row
 }
 
-// ShardQuestion is what was asked of the shards' actors and is not answered yet.
-type ShardQuestion struct {
+// PendingShardRows holds the reply channels of the requests that RequestShardRows has sent.
+type PendingShardRows struct {
 	refs    []ShardRef
 	replies []chan shard.Row
 }
 
-// Shards asks shards for their rows, without waiting: what lanes are asked meanwhile shares the time limit.
-func Shards(ops Process, refs ...ShardRef) ShardQuestion {
-	q := ShardQuestion{refs: refs}
+// RequestShardRows asks shards for their rows, and does not wait. The caller can query the lanes meanwhile, so that both requests share one
+// time limit.
+func RequestShardRows(ops ProcessActors, refs ...ShardRef) PendingShardRows {
+	q := PendingShardRows{refs: refs}
 	pids := make([]*actor.PID, len(q.refs))
 	for i, r := range q.refs {
 		pids[i] = r.PID
 	}
-	q.replies = Send(ops.System(), pids, func(r chan<- shard.Row) any { return &shard.DescribeShard{Reply: r} })
+	q.replies = SendToEach(ops.System(), pids, func(r chan<- shard.Row) any { return &shard.DescribeShard{Reply: r} })
 	return q
 }
 
-// Answers waits until ctx ends and returns every shard, also those whose actor is silent: the others are worth showing.
-func (q ShardQuestion) Answers(ctx context.Context) []Described {
-	all := make([]Described, len(q.refs))
+// AwaitReplies waits for the shards' rows until ctx ends. It returns an entry for every shard, with a nil Row if the shard's actor has not
+// answered, because the other rows are still worth showing.
+func (q PendingShardRows) AwaitReplies(ctx context.Context) []ShardReply {
+	all := make([]ShardReply, len(q.refs))
 	for i, reply := range q.replies {
 		all[i].Name = q.refs[i].Name
-		if row, ok := Await(ctx, reply); ok {
+		if row, ok := AwaitReply(ctx, reply); ok {
 			all[i].Row = &row
 		}
 	}
 	return all
 }
 
-// Shard returns one shard's row, or false if ctx ends first.
-func Shard(ctx context.Context, ops Process, ref ShardRef) (shard.Row, bool) {
-	return Await(ctx, Shards(ops, ref).replies[0])
+// FetchShardRow returns one shard's row, or false if ctx ends first.
+func FetchShardRow(ctx context.Context, ops ProcessActors, ref ShardRef) (shard.Row, bool) {
+	return AwaitReply(ctx, RequestShardRows(ops, ref).replies[0])
 }

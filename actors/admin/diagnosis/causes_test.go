@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/actors/admin/survey"
+	"fencepost/actors/admin/introspect"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/health"
-	"fencepost/actors/shard/trail"
+	"fencepost/actors/shard/walhistory"
 	"fencepost/internal/logfaults"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/role"
@@ -17,24 +17,24 @@ import (
 
 func TestLagComesBeforeTheWaitForAStandby(t *testing.T) {
 	t.Parallel()
-	standby := shard.HostRow{Lag: trail.Lag{Time: time.Hour}}
+	standby := shard.HostRow{Lag: walhistory.Lag{Time: time.Hour}}
 	standby.Last = role.Observation{Verdict: role.InRecovery, Asked: time.Now()}
 	var log senterrors.Log
 	log.Add(senterrors.Recipient{User: "app", Shard: "main"}, pgerr.NoStandby("main", ""))
 	row := &shard.Row{View: shard.View{Elected: "db1:5432"}, State: health.Healthy, Hosts: []shard.HostRow{standby}}
-	f := Diagnose(&survey.Survey{At: time.Now(), Shards: shardsOf(row), Errors: log.Recent()}).Findings[0]
+	f := Diagnose(&introspect.Snapshot{At: time.Now(), Shards: shardsOf(row), Errors: log.Recent()}).Findings[0]
 	has(t, fmt.Sprint(f.Headline, f.Facts), "far behind", pgerr.NoStandby("main", "").Message)
-	if f.Urgency != ClientsWait {
+	if f.Urgency != UrgencyClientsWait {
 		t.Errorf("urgency %v", f.Urgency)
 	}
 }
 
 func TestOnlyErrorsOfTheMachineTravelFromTheLog(t *testing.T) {
 	t.Parallel()
-	var log logfaults.Log
+	var log logfaults.Collector
 	log.Add("the log cannot be written", "write a.log: no space left on device")
 	log.Add("actor failed", "secret")
 	s := fleetSeenBy(2, 3, nil)
 	s.Faults = log.Recent()
-	has(t, string(Summarize(s).Encode()), "a disk is full", "a.log", "actor failed", "!secret")
+	has(t, string(SummarizeForFleet(s).Encode()), "a disk is full", "a.log", "actor failed", "!secret")
 }

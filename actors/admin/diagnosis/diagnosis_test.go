@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"fencepost/actors/admin/ask"
-	"fencepost/actors/admin/survey"
+	"fencepost/actors/admin/introspect"
 	"fencepost/actors/frontend"
 	"fencepost/actors/shard"
 )
@@ -22,14 +22,14 @@ func has(t *testing.T, got string, want ...string) {
 	}
 }
 
-func shardsOf(row *shard.Row) []survey.Shard {
+func shardsOf(row *shard.Row) []introspect.ShardStatus {
 	row.Name = "main"
-	return []survey.Shard{{Described: ask.Described{Name: row.Name, Row: row}}}
+	return []introspect.ShardStatus{{ShardReply: ask.ShardReply{Name: row.Name, Row: row}}}
 }
 
 // foundBy runs one rule alone.
-func foundBy(s *survey.Survey, k kind) findings {
-	return checkMember(s, nil, slices.DeleteFunc(slices.Clone(rules), func(r rule) bool { return r.kind != k }))
+func foundBy(s *introspect.Snapshot, k ruleName) findings {
+	return runRules(s, nil, slices.DeleteFunc(slices.Clone(rules), func(r rule) bool { return r.name != k }))
 }
 
 func TestSlowPrimaryIsNamedBeforeTheHolders(t *testing.T) {
@@ -41,9 +41,9 @@ func TestSlowPrimaryIsNamedBeforeTheHolders(t *testing.T) {
 		primary.Last.Answered = primary.Last.Asked.Add(took)
 		row := &shard.Row{Hosts: []shard.HostRow{primary}}
 		row.View.Elected = "db1:5432"
-		held := survey.Holder{HolderRow: frontend.HolderRow{Pool: app}}
-		full := &survey.Pool{Key: app, Spec: &survey.PoolSpec{Shard: "main"}, Stall: survey.Stall{Clients: 1, Longest: time.Minute}}
-		all := foundBy(&survey.Survey{Shards: shardsOf(row), Pools: []*survey.Pool{full}, Holders: []survey.Holder{held}}, "full pool")
+		held := introspect.ConnectionHolder{HolderRow: frontend.HolderRow{Pool: app}}
+		full := &introspect.PoolStatus{Key: app, Spec: &introspect.PoolSettings{Shard: "main"}, Stall: introspect.PoolQueueStatus{Clients: 1, Longest: time.Minute}}
+		all := foundBy(&introspect.Snapshot{Shards: shardsOf(row), Pools: []*introspect.PoolStatus{full}, Holders: []introspect.ConnectionHolder{held}}, "full pool")
 		if first := all[0].Facts[0]; strings.HasPrefix(first, "The primary db1:5432 needed 400 ms") != isNamed {
 			t.Errorf("after a probe of %v: %s", took, first)
 		}

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/actors/admin/survey"
+	"fencepost/actors/admin/introspect"
 	"fencepost/actors/monitor"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/health"
@@ -16,7 +16,7 @@ import (
 	"fencepost/internal/senterrors"
 )
 
-func surveyOfReadOnlyPrimary(view shard.View) *survey.Survey {
+func surveyOfReadOnlyPrimary(view shard.View) *introspect.Snapshot {
 	row := &shard.Row{View: view, State: health.Healthy, Hosts: make([]shard.HostRow, 2)}
 	row.Hosts[0].Host, row.Hosts[1].Host = "db1:5432", "db2:5432"
 	row.Hosts[0].Last.Verdict, row.Hosts[1].Last.Verdict = role.ReadOnly, role.InRecovery
@@ -29,7 +29,7 @@ func surveyOfReadOnlyPrimary(view shard.View) *survey.Survey {
 	return s
 }
 
-func onlyFinding(t *testing.T, s *survey.Survey) (facts, steps string) {
+func onlyFinding(t *testing.T, s *introspect.Snapshot) (facts, steps string) {
 	t.Helper()
 	all := Diagnose(s).Findings
 	if len(all) != 1 {
@@ -45,7 +45,7 @@ func TestMemberStillWaitsBesideAReadOnlyPrimary(t *testing.T) {
 	t.Parallel()
 	s := surveyOfReadOnlyPrimary(shard.View{Reader: "db1:5432"})
 	s.Shards[0].Row.Hosts[0].WhyNotTolerated = "that has not lasted for 2m0s yet"
-	s.Readiness.Detours = []readiness.Detour{{Shard: "main", Writers: []readiness.Neighbour{{Name: "m02"}}}}
+	s.Readiness.Detours = []readiness.ShardRedirect{{Shard: "main", Writers: []readiness.Peer{{Name: "m02"}}}}
 	s.Fleet.Evidence = []cluster.EvidenceRow{{Shard: "main", Host: "db1:5432", Member: "m02", Elected: true, Observation: role.Observation{Verdict: role.ReadOnly}}}
 	facts, steps := onlyFinding(t, s)
 	has(t, facts, "not sent to it, because that has not lasted", "try another member")

@@ -5,11 +5,11 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/actors/admin/survey"
+	"fencepost/actors/admin/introspect"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/story"
 	"fencepost/cluster"
-	"fencepost/cluster/drift"
+	"fencepost/cluster/configdrift"
 )
 
 func TestTwoRestartsOfThePrimaryAreRoutine(t *testing.T) {
@@ -29,22 +29,22 @@ func TestTwoRestartsOfThePrimaryAreRoutine(t *testing.T) {
 func TestNewEntryBesideAWildcardHasTimeToBeRolledOut(t *testing.T) {
 	t.Parallel()
 	s := fleetSeenBy(1, 2, nil)
-	s.Fleet.Differences = drift.Compare(s.At, []drift.Member{
-		{Name: "m01", Settings: map[string]string{drift.Databases: "*", "databases.*.dbname": "*"}},
-		{Name: "m02", Settings: map[string]string{drift.Databases: "*\nreports", "databases.*.dbname": "*", "databases.reports.dbname": "shop"}},
+	s.Fleet.Differences = configdrift.FindDifferences(s.At, []configdrift.MemberSettings{
+		{Name: "m01", Settings: map[string]string{configdrift.DatabaseListKey: "*", "databases.*.dbname": "*"}},
+		{Name: "m02", Settings: map[string]string{configdrift.DatabaseListKey: "*\nreports", "databases.*.dbname": "*", "databases.reports.dbname": "shop"}},
 	}, nil)
-	for _, want := range []Urgency{Planned, Unsafe} {
+	for _, want := range []Urgency{UrgencyInformational, UrgencyFailoverAtRisk} {
 		if got := Diagnose(s).Findings[0].Urgency; got != want {
 			t.Errorf("urgency %v, want %v", got, want)
 		}
-		s.At = s.At.Add(drift.Grace)
+		s.At = s.At.Add(configdrift.RolloutGrace)
 	}
 }
 
 // The fleet's port opens a moment before the member appears in its own list.
 func TestMemberThatDoesNotListItselfYetIsStarting(t *testing.T) {
 	t.Parallel()
-	s := &survey.Survey{Fleet: &cluster.Description{Open: true, Size: 3}, Shards: make([]survey.Shard, 1)}
+	s := &introspect.Snapshot{Fleet: &cluster.Description{Open: true, Size: 3}, Shards: make([]introspect.ShardStatus, 1)}
 	s.Shards[0].Name = "main"
 	s.Shards[0].Row = &shard.Row{Name: "main"}
 	has(t, headlinesOf(s), "is starting", "!no primary")
@@ -52,7 +52,7 @@ func TestMemberThatDoesNotListItselfYetIsStarting(t *testing.T) {
 
 func TestStartOfALoneProcessIsOnlyANotice(t *testing.T) {
 	t.Parallel()
-	s := &survey.Survey{At: time.Now(), Shards: make([]survey.Shard, 1)}
+	s := &introspect.Snapshot{At: time.Now(), Shards: make([]introspect.ShardStatus, 1)}
 	s.Shards[0].Name = "main"
 	s.Shards[0].Row = &shard.Row{Name: "main", View: shard.View{Since: s.At}}
 	has(t, headlinesOf(s), "is starting", "!no primary")
@@ -63,8 +63,8 @@ func TestStartOfALoneProcessIsOnlyANotice(t *testing.T) {
 // Without pg_monitor, a standby shows its old timeline for minutes after a failover. Only its next answers show that it follows.
 func TestStartingMemberCallsNoStandbyLeftBehind(t *testing.T) {
 	t.Parallel()
-	for age, want := range map[time.Duration]string{0: "!left behind", startTakes: "left behind"} {
-		s := &survey.Survey{At: time.Now(), Shards: make([]survey.Shard, 1)}
+	for age, want := range map[time.Duration]string{0: "!left behind", startupGracePeriod: "left behind"} {
+		s := &introspect.Snapshot{At: time.Now(), Shards: make([]introspect.ShardStatus, 1)}
 		s.Fleet = &cluster.Description{Open: true, Alive: 1, Members: []cluster.MemberRow{{Member: "a", Self: true, Since: s.At.Add(-age)}}}
 		standby := shard.HostRow{ReadsWhy: "it is on timeline 1"}
 		standby.Lag.Astray = standby.ReadsWhy
@@ -80,18 +80,22 @@ func TestNewMemberGivesDNSTime(t *testing.T) {
 	t.Parallel()
 	const excused, cutOff = "notice: This process is starting, and has not found 2 other members yet", "critical: This Fencepost process, m01, is cut off"
 	for name, c := range map[string]struct {
-		change func(*survey.Survey)
+		change func(*introspect.Snapshot)
 		want   string
 	}{
-		"no such name":  {func(s *survey.Survey) { s.Fleet.Obstacles = []cluster.Obstacle{{Cause: cluster.NoAddress}} }, excused},
-		"old addresses": {func(*survey.Survey) {}, excused},
-		"too long":      {func(s *survey.Survey) { s.At = s.At.Add(5 * time.Second) }, cutOff},
-		"no name":       {func(s *survey.Survey) { s.Fleet.JoinsByName = false }, cutOff},
-		"other program": {func(s *survey.Survey) { s.Fleet.Obstacles = []cluster.Obstacle{{Cause: cluster.NotOurs}} }, cutOff},
-		"other key": {func(s *survey.Survey) {
-			s.Fleet.Obstacles = []cluster.Obstacle{{Cause: cluster.OtherKey, Peer: "10.0.0.2:7946"}}
+		"no such name": {func(s *introspect.Snapshot) {
+			s.Fleet.Obstacles = []cluster.JoinFailure{{Cause: cluster.CauseUnresolvedName}}
+		}, excused},
+		"old addresses": {func(*introspect.Snapshot) {}, excused},
+		"too long":      {func(s *introspect.Snapshot) { s.At = s.At.Add(5 * time.Second) }, cutOff},
+		"no name":       {func(s *introspect.Snapshot) { s.Fleet.JoinsByName = false }, cutOff},
+		"other program": {func(s *introspect.Snapshot) {
+			s.Fleet.Obstacles = []cluster.JoinFailure{{Cause: cluster.CauseNotAMember}}
+		}, cutOff},
+		"other key": {func(s *introspect.Snapshot) {
+			s.Fleet.Obstacles = []cluster.JoinFailure{{Cause: cluster.CauseSecretKeyMismatch, Peer: "10.0.0.2:7946"}}
 		}, "critical: The fleet's secret_key"},
-		"lost member": {func(s *survey.Survey) {
+		"lost member": {func(s *introspect.Snapshot) {
 			s.Fleet.Members = append(s.Fleet.Members, cluster.MemberRow{State: cluster.Dead})
 		}, cutOff},
 	} {

@@ -8,43 +8,45 @@ import (
 	"fencepost/internal/pgerr"
 )
 
-// Caller is the console session that has given a command.
-type Caller interface {
+// ConsoleSession is the console session that has given a command.
+type ConsoleSession interface {
 	// Notice adds a NOTICE to the answer. The detail may be empty.
 	Notice(text, detail string)
-	// Flush sends what there is of the answer.
+	// Flush sends the part of the answer that has been written so far.
 	Flush()
-	// Gone reports whether the session has ended.
-	Gone() bool
+	// HasDisconnected reports whether the session has ended.
+	HasDisconnected() bool
 }
 
-// Command is one command on its way to its result. Its methods block until they are done or its context ends.
+// Command is one execution of a console command. Its methods block until they are done or its context ends.
 type Command struct {
-	o      *Orders
-	ops    Process
-	ctx    context.Context
-	caller Caller // nil for an operation that is no statement
-	order  string
+	orders       *Orders
+	ops          Process
+	ctx          context.Context
+	caller       ConsoleSession // nil for a member's request that is not a console statement
+	fleetOrderID string
 }
 
-// Command begins a command. order names the command to the whole fleet of which it is a part, and is "" for a session's own.
-func (o *Orders) Command(ctx context.Context, caller Caller, order string) *Command {
-	return &Command{o: o, ops: o.ops, ctx: ctx, caller: caller, order: order}
+// NewCommand returns a Command. The parameter order is the ID of the fleet-wide command that this execution is part of. It is "" for a
+// command that a console session gave to this process.
+func (o *Orders) NewCommand(ctx context.Context, caller ConsoleSession, order string) *Command {
+	return &Command{orders: o, ops: o.ops, ctx: ctx, caller: caller, fleetOrderID: order}
 }
 
 var errClientGone = pgerr.ConsoleError("the client that gave the command has disconnected")
 
 func (x *Command) notice(text string) { x.caller.Notice(text, "") }
 
-// limited is the context for what loops have to answer.
-func (x *Command) limited() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(x.ctx, ask.Limit)
+// withAskTimeout returns the context in which to wait for the answers of this process's actors.
+func (x *Command) withAskTimeout() (context.Context, context.CancelFunc) {
+	return context.WithTimeout(x.ctx, ask.LocalTimeout)
 }
 
-// silence is why a shard's answer is not there: its actor is silent, or the session that asked has ended.
-func (x *Command) silence(ref ask.ShardRef) error {
+// shardNoReplyError returns the error for a missing answer from a shard. Either the shard's actor did not answer in time, or the command
+// was cancelled.
+func (x *Command) shardNoReplyError(ref ask.ShardRef) error {
 	if err := x.ctx.Err(); err != nil && !errors.Is(err, context.DeadlineExceeded) {
 		return context.Cause(x.ctx)
 	}
-	return &ask.SilentShard{Name: ref.Name}
+	return &ask.ShardTimeoutError{Name: ref.Name}
 }

@@ -9,7 +9,7 @@ import (
 
 	"fencepost/actors/admin/ask"
 	"fencepost/actors/shard"
-	"fencepost/cluster/standing"
+	"fencepost/cluster/fleetorders"
 	"fencepost/internal/guard"
 	"fencepost/internal/pgerr"
 )
@@ -60,7 +60,7 @@ func (h *holding) quiet() bool { return h.held && h.busy == 0 }
 // moved reports whether it has another primary than the one its writes waited on.
 func (h *holding) moved() bool { return !h.held && h.elected != "" && h.elected != h.from }
 
-// holdShard makes writes of a shard of this process wait, or wait longer. args are those of holdVerb; its primary is ""
+// holdShard makes writes of a shard of this process wait, or wait longer. args are those of pauseWritesVerb; its primary is ""
 // before the first answers.
 func (o *Orders) holdShard(ctx context.Context, args []string) (*holding, error) {
 	name, order, from := args[0], args[1], args[3]
@@ -68,23 +68,23 @@ func (o *Orders) holdShard(ctx context.Context, args []string) (*holding, error)
 	if err != nil || ms <= 0 || ms > 60_000 {
 		return nil, ErrUnknownOperation
 	}
-	x := o.Command(ctx, nil, "")
-	ref, ok := o.shardOrHeir(name)
+	x := o.NewCommand(ctx, nil, "")
+	ref, ok := o.findShardByAnyName(name)
 	if !ok {
 		return nil, pgerr.ConsoleError("no such shard: " + name)
 	}
-	row, ok := ask.Shard(ctx, o.ops, ref)
+	row, ok := ask.FetchShardRow(ctx, o.ops, ref)
 	hasOtherPrimary := from != "" && row.View.Elected != "" && row.View.Elected != from
 	switch {
 	case !ok:
-		return nil, x.silence(ref)
+		return nil, x.shardNoReplyError(ref)
 	case row.Static:
 		return nil, pgerr.ConsoleError("shard " + name + " does not track a primary").WithDetail("Its only host has the role any: there is no second host to switch to.")
 	case hasOtherPrimary && !o.heldFor(order, ref):
 		// This member came to the fleet after the switchover: to hold the new primary would begin another one.
 		return &holding{from: from, elected: row.View.Elected}, nil
 	}
-	if err := x.unbound(true); err != nil { // at each heartbeat: a successor may come meanwhile
+	if err := x.checkPauseReachesPeers(true); err != nil { // at each heartbeat: a successor may come meanwhile
 		return nil, pgerr.ConsoleError(err.Message).WithDetail(err.Hint) // a member's answer carries no hint
 	}
 	state, err := o.holdNow(ctx, ref, order, from, time.Duration(ms)*time.Millisecond)
@@ -92,20 +92,20 @@ func (o *Orders) holdShard(ctx context.Context, args []string) (*holding, error)
 		return nil, err
 	}
 	if state.Paused {
-		o.give(standing.Order{ID: order, Kind: standing.Switchover, Target: name, From: state.From})
-		o.obey() // A reload may have replaced the shard just now.
+		o.recordOrder(fleetorders.Order{ID: order, Kind: fleetorders.Switchover, DatabaseOrShard: name, OldPrimary: state.From})
+		o.enforceFleetOrders() // A reload may have replaced the shard just now.
 	}
 	h := &holding{held: state.Paused, from: state.From, elected: state.Elected}
 	// What the shard's actor answers now comes behind its new view, and what the lanes answer behind the notice of it.
-	if row, ok = ask.Shard(ctx, o.ops, ref); !ok {
-		return nil, x.silence(ref)
+	if row, ok = ask.FetchShardRow(ctx, o.ops, ref); !ok {
+		return nil, x.shardNoReplyError(ref)
 	}
 	if !h.held {
 		h.paused = waited(row.Transitions, h.from)
 		return h, nil
 	}
-	x.barrier()
-	h.busy, h.pinned, err = x.vacateHost(order, ref, h.from, slices.Contains(args[4:], forceVerb))
+	x.flushLoopQueues()
+	h.busy, h.pinned, err = x.drainHost(order, ref, h.from, slices.Contains(args[4:], forceVerb))
 	return h, err
 }
 
@@ -113,23 +113,23 @@ func (o *Orders) holdShard(ctx context.Context, args []string) (*holding, error)
 func (o *Orders) holdNow(ctx context.Context, ref ask.ShardRef, order, from string, d time.Duration) (shard.PauseState, error) {
 	reply := make(chan shard.PauseState, 1)
 	var withdrawn bool
-	guard.Locked(&o.mu, func() {
-		withdrawn = o.withdrawn(order)
+	guard.WithLock(&o.mu, func() {
+		withdrawn = o.hasOrderEnded(order)
 		if !withdrawn {
 			o.ops.System().Root.Send(ref.PID, &shard.PauseWrites{ID: order, From: from, For: d, Reply: reply})
 		}
 	})
 	if withdrawn {
-		return shard.PauseState{}, errWithdrawn
+		return shard.PauseState{}, errOrderWithdrawn
 	}
-	state, ok := ask.Await(ctx, reply)
+	state, ok := ask.AwaitReply(ctx, reply)
 	switch {
 	case !ok:
-		return state, &ask.SilentShard{Name: ref.Name}
+		return state, &ask.ShardTimeoutError{Name: ref.Name}
 	case state.Err != nil:
 		return state, pgerr.ConsoleError(state.Err.Error())
 	}
-	guard.Locked(&o.mu, func() { o.held = remember(o.held, heldKey(order, ref)) })
+	guard.WithLock(&o.mu, func() { o.appliedSwitchovers = appendBounded(o.appliedSwitchovers, switchoverKey(order, ref)) })
 	return state, nil
 }
 
@@ -137,7 +137,7 @@ func (o *Orders) holdNow(ctx context.Context, ref ask.ShardRef, order, from stri
 func (o *Orders) heldFor(order string, ref ask.ShardRef) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return slices.Contains(o.held, heldKey(order, ref))
+	return slices.Contains(o.appliedSwitchovers, switchoverKey(order, ref))
 }
 
 // waited is how long writes waited in the last switchover from a host, by the shard's own account: from the transition
@@ -171,14 +171,14 @@ func (o *Orders) pauseWrites(ctx context.Context, args []string) ([][]string, er
 func (o *Orders) release(name, order string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.withdraw(standing.Switchover, order)
-	if ref, ok := o.shardOrHeir(name); ok {
+	o.withdrawOrder(fleetorders.Switchover, order)
+	if ref, ok := o.findShardByAnyName(name); ok {
 		o.ops.System().Root.Send(ref.PID, &shard.ResumeWrites{ID: order})
 	}
 }
 
-// HasPausedWrites reports whether an answer of Perform says that a switchover makes writes wait here.
+// HasPausedWrites reports whether an answer of HandleMemberRequest says that a switchover makes writes wait here.
 func HasPausedWrites(verb string, rows [][]string) bool {
 	h, ok := readHolding(rows)
-	return ok && verb == holdVerb && h.held
+	return ok && verb == pauseWritesVerb && h.held
 }

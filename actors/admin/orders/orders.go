@@ -1,7 +1,7 @@
 // Package orders carries out the commands that change what a process or its whole fleet does: PAUSE, SWITCHOVER, FORGET and the like.
 //
 // The console parses a statement and calls a method of Command. If the command is for the fleet, that method sends an operation to every
-// member, whose console passes it to Orders.Perform. The tests in package admin run both sides through the console.
+// member, whose console passes it to Orders.HandleMemberRequest. The tests in package admin run both sides through the console.
 package orders
 
 import (
@@ -13,84 +13,88 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/admin/ask"
-	"fencepost/actors/shard/known"
+	"fencepost/actors/shard/shardstate"
 	"fencepost/cluster"
 	"fencepost/internal/pgerr"
 )
 
-// Process is what orders need of the process. It is safe for any goroutine.
+// Process is the part of the running process that this package uses. It is safe for concurrent use.
 type Process interface {
-	ask.Process
-	// Others are the other processes on this one's port. A notice for a shard, if not nil, is passed to each; that blocks until they have
-	// answered, ctx ends or two seconds are over.
-	Others(ctx context.Context, name string, notice *known.Notice) []Other
-	// ShareKnowledge exchanges the shards' records with those processes, and lists them. It blocks for two seconds at most.
-	ShareKnowledge(ctx context.Context) []Other
-	// OperateOnPort has those processes perform an operation, and returns the answers of those that are still there. It blocks for
-	// limit at most.
-	OperateOnPort(ctx context.Context, limit time.Duration, verb string, args []string) []cluster.Answer
-	// StandingOrders are shared with the fleet and with those processes.
-	StandingOrders() *cluster.Orders
+	ask.ProcessActors
+	// ContactPeerProcesses returns the other processes on this process's port. If notice is not nil, it is passed to each of them, for the
+	// shard with the given name. The call blocks until they have answered, ctx ends or two seconds are over.
+	ContactPeerProcesses(ctx context.Context, name string, notice *shardstate.WebhookNotice) []PeerProcess
+	// ExchangeShardRecords exchanges the shards' records with the other processes on the port, and returns those processes. It blocks for
+	// two seconds at most.
+	ExchangeShardRecords(ctx context.Context) []PeerProcess
+	// RunOnPeerProcesses has the other processes on the port perform an operation, and returns the answers of those that are still running.
+	// It blocks for limit at most.
+	RunOnPeerProcesses(ctx context.Context, limit time.Duration, verb string, args []string) []cluster.Answer
+	// FleetOrders returns the orders that this process shares with the fleet and with the other processes on its port.
+	FleetOrders() *cluster.SharedOrders
 }
 
-// RunStatement runs a console statement that the member from has given to the whole fleet, as a part of an order.
+// RunStatement runs a console statement that a member has sent to the whole fleet. The parameter from is that member's name, and the
+// parameter order is the ID of the fleet-wide command.
 type RunStatement func(ctx context.Context, from, text, order string) error
 
-// Orders keeps the orders that are in force in one process. It is safe for any goroutine.
+// Orders keeps track of the console commands that are in force in one process, such as PAUSE and SUSPEND. It is safe for any goroutine.
 type Orders struct {
-	ops       Process
-	log       zerolog.Logger
-	statement RunStatement
-	standing  *cluster.Orders
+	ops          Process
+	log          zerolog.Logger
+	runStatement RunStatement
+	fleetOrders  *cluster.SharedOrders
 
-	// mu guards what follows. Messages to loops that must arrive in the order of these changes are sent while it is held;
-	// nothing that can block is done then.
-	mu           sync.Mutex
-	paused       map[string]*pause // by database, "" = all
-	suspended    bool              // by SUSPEND
-	held         []string          // the last switchovers that shards were told of, as heldKey writes them
-	awaitsOrders bool              // the pools are paused until the fleet has been heard
+	// mu guards the fields below. Messages that must reach the event loops in the same order as the changes to these fields are sent while
+	// mu is held. Nothing that can block is done while mu is held.
+	mu                       sync.Mutex
+	paused                   map[string]*pauseState // by database, "" = all
+	suspended                bool                   // by SUSPEND
+	appliedSwitchovers       []string               // the last switchovers sent to shards, as switchoverKey values
+	isPausedUntilFleetSynced bool                   // the pools are paused until the fleet's orders are known
 }
 
-// New returns the Orders of a process whose lanes and shards are there. What its standing orders pause is paused at once.
+// New returns the Orders of a process. The process's lanes and shards must already exist, because any pause in the fleet orders is applied
+// at once.
 func New(ops Process, log zerolog.Logger, statement RunStatement) *Orders {
-	o := &Orders{ops: ops, log: log, statement: statement, paused: map[string]*pause{}, standing: ops.StandingOrders()}
-	o.standing.EnforceBy(o.obey)
+	o := &Orders{ops: ops, log: log, runStatement: statement, paused: map[string]*pauseState{}, fleetOrders: ops.FleetOrders()}
+	o.fleetOrders.SetEnforcer(o.enforceFleetOrders)
 	return o
 }
 
-// ErrUnknownOperation is the answer to an operation of a later release. Its text is the same in all releases.
+// ErrUnknownOperation is the answer to an operation that only a later release knows. Its text must be the same in all releases.
 var ErrUnknownOperation = pgerr.ConsoleError("this version of Fencepost does not know that operation")
 
-// Perform does here what the member from asks of all members. It blocks until that is done or ctx ends.
-func (o *Orders) Perform(ctx context.Context, from, verb string, args []string) (rows [][]string, err error) {
+// HandleMemberRequest performs, in this process, an operation that a member has sent to all members. The parameter from is that member's
+// name. The call blocks until the operation is done or ctx ends.
+func (o *Orders) HandleMemberRequest(ctx context.Context, from, verb string, args []string) (rows [][]string, err error) {
 	switch {
 	case verb == statementVerb && len(args) == 2:
-		return nil, o.statement(ctx, from, args[0], args[1])
-	case verb == undoVerb && len(args) == 1:
-		return nil, o.undo(ctx, args[0])
+		return nil, o.runStatement(ctx, from, args[0], args[1])
+	case verb == undoPauseVerb && len(args) == 1:
+		return nil, o.withdrawFleetPause(ctx, args[0])
 	case verb == forceVerb:
 		return nil, nil
-	case verb == holdVerb && len(args) == 4, verb == holdVerb && len(args) == 5 && args[4] == forceVerb:
+	case verb == pauseWritesVerb && len(args) == 4, verb == pauseWritesVerb && len(args) == 5 && args[4] == forceVerb:
 		return o.pauseWrites(ctx, args)
 	case verb == acceptVerb && len(args) == 2:
-		return nil, o.acceptForFleet(ctx, args[0], args[1])
-	case verb == releaseVerb && len(args) == 2:
+		return nil, o.handleAcceptRequest(ctx, args[0], args[1])
+	case verb == resumeWritesVerb && len(args) == 2:
 		o.release(args[0], args[1])
 		return nil, nil
 	}
 	return nil, ErrUnknownOperation
 }
 
-// maxOrders bounds Orders.held.
-const maxOrders = 64
+// maxAppliedSwitchovers bounds Orders.appliedSwitchovers.
+const maxAppliedSwitchovers = 64
 
-var errWithdrawn = pgerr.ConsoleError("the command was cancelled before it began")
+var errOrderWithdrawn = pgerr.ConsoleError("the command was cancelled before it began")
 
-// remember adds an order to the last ones.
-func remember(orders []string, order string) []string {
+// appendBounded appends order unless it is already in orders, and keeps only the last maxAppliedSwitchovers entries.
+func appendBounded(orders []string, order string) []string {
 	if slices.Contains(orders, order) {
 		return orders
 	}
-	return append(orders[max(len(orders)-maxOrders+1, 0):], order)
+	return append(orders[max(len(orders)-maxAppliedSwitchovers+1, 0):], order)
 }

@@ -10,30 +10,30 @@ import (
 	"fencepost/actors/admin/ask"
 	"fencepost/actors/frontend"
 	"fencepost/actors/lane"
-	"fencepost/cluster/standing"
+	"fencepost/cluster/fleetorders"
 	"fencepost/internal/guard"
 	"fencepost/internal/pgerr"
 )
 
-// pause is one PAUSE or KILL, from the command to its RESUME.
-type pause struct {
-	database string
-	order    string // of the PAUSE FLEET that began it; "" for none; guarded by Orders.mu
-	isKilled bool   // KILL relies on it, so a PAUSE that fails does not undo it; guarded by Orders.mu
-	hasEnded atomic.Bool
+// pauseState is one PAUSE or KILL, from the command to its RESUME.
+type pauseState struct {
+	database       string
+	fleetOrderID   string // ID of the PAUSE FLEET that began the pause or took it over, or ""; guarded by Orders.mu
+	isNeededByKill bool   // KILL relies on it, so a PAUSE that fails does not undo it; guarded by Orders.mu
+	hasEnded       atomic.Bool
 }
 
-// isInForce takes no lock, because the event loops call it.
-func (p *pause) isInForce() bool { return !p.hasEnded.Load() }
+// isInForce reports whether the pause has not ended yet. It takes no lock, because the event loops call it.
+func (p *pauseState) isInForce() bool { return !p.hasEnded.Load() }
 
-// IsPaused reports whether a database has a pause of its own, or with "" whether all are paused.
-func (o *Orders) IsPaused(database string) bool {
+// HasOwnPause reports whether a database has a pause of its own. With "" it reports whether there is a pause of all databases.
+func (o *Orders) HasOwnPause(database string) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.paused[database] != nil
 }
 
-// PausedDatabases are those with a PAUSE of their own.
+// PausedDatabases returns the databases that have a pause of their own.
 func (o *Orders) PausedDatabases() (names []string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -45,128 +45,134 @@ func (o *Orders) PausedDatabases() (names []string) {
 	return names
 }
 
-// PauseRow describes a pause. Database is "" for that of all databases.
+// PauseRow describes a pause. Database is "" for the pause of all databases.
 type PauseRow struct {
 	Database  string
 	IsOfFleet bool
 }
 
-// Pauses are those in force, by database.
+// Pauses returns the pauses in force, sorted by database.
 func (o *Orders) Pauses() (all []PauseRow) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, database := range slices.Sorted(maps.Keys(o.paused)) {
-		isOfFleet := o.ops.Fleet() != nil && len(o.fleetPausesOf(database)) > 0
+		isOfFleet := o.ops.Fleet() != nil && len(o.fleetPauseIDs(database)) > 0
 		all = append(all, PauseRow{Database: database, IsOfFleet: isOfFleet})
 	}
 	return all
 }
 
-// Pause is PAUSE of a database, or with "" of all. It returns when their server connections are closed.
+// Pause runs PAUSE for db, or for all databases if db is "". It returns when their server connections are closed, except for the WAL
+// streams that WITH FORCE spares.
 func (x *Command) Pause(db string, isForced bool) error {
-	if err := x.unbound(x.order != ""); err != nil {
-		if x.order != "" { // PAUSE FLEET holds everywhere or nowhere
+	if err := x.checkPauseReachesPeers(x.fleetOrderID != ""); err != nil {
+		if x.fleetOrderID != "" { // PAUSE FLEET takes effect everywhere or nowhere
 			return pgerr.ConsoleError(err.Message).WithDetail(err.Hint)
 		}
 		x.notice(err.Message)
 	}
-	p, replies, err := x.o.pause(db, x.order)
+	p, replies, err := x.orders.beginPause(db, x.fleetOrderID)
 	if err != nil {
 		return err
 	}
 	var pinned string
-	err = x.settled(replies)
+	err = x.awaitLoopReplies(replies)
 	if err == nil {
 		pinned, err = x.awaitPause(p, isForced)
 		if errors.Is(err, ask.ErrInterrupted) {
-			x.o.unpause(p) // an interrupted PAUSE is undone, as in PgBouncer
+			x.orders.undoInterruptedPause(p) // an interrupted PAUSE is undone, as in PgBouncer
 		}
 	}
-	if err != nil && x.order != "" { // The fleet is paused as a whole or not at all.
-		guard.Locked(&x.o.mu, func() {
-			x.o.breakOrders(x.order)
-			x.o.obeyPauses()
+	if err != nil && x.fleetOrderID != "" { // The fleet is paused as a whole or not at all.
+		guard.WithLock(&x.orders.mu, func() {
+			x.orders.optOutOfFleetPauses(x.fleetOrderID)
+			x.orders.enforceFleetPauses()
 		})
 	}
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return latePause(pinned, isForced)
+		return pauseTimeoutError(pinned, isForced)
 	case err != nil:
 		return err
 	}
 	return nil
 }
 
-// pause begins a pause, unless everything is paused already. A database may be paused again: that waits for the same.
-// order is that of a PAUSE FLEET, "" for none.
-func (o *Orders) pause(database, order string) (*pause, []chan int, error) {
+// beginPause begins a pause. Pausing a database again is allowed, and returns its existing pause to wait for. The parameter order is the ID
+// of a PAUSE FLEET, or "" for a plain PAUSE.
+//
+// It fails during a SUSPEND, and for a PAUSE FLEET that has already been called off. It also fails if all databases are paused. The
+// exception is a PAUSE FLEET of all databases when the pause in force is the fleet's too.
+func (o *Orders) beginPause(database, order string) (*pauseState, []chan int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	all := o.paused[""]
-	// The gossip may be quicker than the command, or the operator repeats it for a member that has resumed.
-	isRepeated := all != nil && order != "" && all.order != "" && database == ""
+	// A PAUSE FLEET may find its pause already in force. The order may have arrived by gossip before the command, or the operator may be
+	// repeating the command for a member that has resumed.
+	isRepeated := all != nil && order != "" && all.fleetOrderID != "" && database == ""
 	if all != nil && !isRepeated || o.suspended {
 		return nil, nil, pgerr.ConsoleError("already suspended/paused")
 	}
-	if o.withdrawn(order) {
-		return nil, nil, errWithdrawn
+	if o.hasOrderEnded(order) {
+		return nil, nil, errOrderWithdrawn
 	}
 	if order != "" {
-		o.give(standing.Order{ID: order, Kind: standing.Pause, Target: database})
+		o.recordOrder(fleetorders.Order{ID: order, Kind: fleetorders.Pause, DatabaseOrShard: database})
 	}
-	return o.pauseOf(database, order), o.control(lane.Pause, database), nil
+	return o.getOrAddPause(database, order), o.sendToLanes(lane.Pause, database), nil
 }
 
-// pauseOf returns the pause of a database, which it enters if there is none; o.mu is held.
-func (o *Orders) pauseOf(database, order string) *pause {
+// getOrAddPause returns the pause of a database, and adds one if there is none. The caller holds o.mu.
+func (o *Orders) getOrAddPause(database, order string) *pauseState {
 	if o.paused[database] == nil {
-		o.paused[database] = &pause{database: database, order: order}
+		o.paused[database] = &pauseState{database: database, fleetOrderID: order}
 	}
 	return o.paused[database]
 }
 
-// pauseForKill begins a pause that only its own RESUME ends, whatever else is paused.
+// pauseForKill begins the pause for a KILL, even if all databases are already paused. It fails during a SUSPEND. Only the matching RESUME
+// ends this pause.
 func (o *Orders) pauseForKill(database string) ([]chan int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.suspended {
 		return nil, pgerr.ConsoleError("already suspended/paused")
 	}
-	o.pauseOf(database, "").isKilled = true
-	return o.control(lane.Pause, database), nil
+	o.getOrAddPause(database, "").isNeededByKill = true
+	return o.sendToLanes(lane.Pause, database), nil
 }
 
-// unpause ends a pause that is still in force, unless KILL or the fleet relies on it.
-func (o *Orders) unpause(p *pause) {
+// undoInterruptedPause ends a pause that is still in force, unless KILL or the fleet relies on it.
+func (o *Orders) undoInterruptedPause(p *pauseState) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.paused[p.database] != p || p.isKilled {
+	if o.paused[p.database] != p || p.isNeededByKill {
 		return
 	}
-	if ids := o.fleetPausesOf(p.database); len(ids) > 0 {
-		p.order = ids[0]
+	if ids := o.fleetPauseIDs(p.database); len(ids) > 0 {
+		p.fleetOrderID = ids[0]
 		return
 	}
-	o.resume(p.database) // who interrupts does not wait for the lanes
+	o.endPause(p.database) // an interrupted command does not wait for the lanes' replies
 }
 
-// resume ends a pause; o.mu is held. Pauses of all and of one database are independent, as in PgBouncer: the lanes
-// keep whichever is left in force.
-func (o *Orders) resume(database string) []chan int {
+// endPause ends a pause. The caller holds o.mu. As in PgBouncer, the pause of all databases and the pause of one database are independent,
+// so the lanes keep whichever is still in force.
+func (o *Orders) endPause(database string) []chan int {
 	o.paused[database].hasEnded.Store(true)
 	delete(o.paused, database)
-	return o.control(lane.Resume, database)
+	return o.sendToLanes(lane.Resume, database)
 }
 
-// Resume is RESUME: it ends the pause of a database, or with "" the pause of all.
+// Resume runs RESUME. It ends the pause of db, or the pause of all databases if db is "".
 func (x *Command) Resume(db string) error {
 	var wasPaused bool
 	var replies []chan int
-	guard.Locked(&x.o.mu, func() {
-		wasPaused = x.o.recordResume(db, x.order) // The gossip may be quicker than the command.
-		if x.o.paused[db] != nil {
+	guard.WithLock(&x.orders.mu, func() {
+		wasPaused = x.orders.recordResume(db, x.fleetOrderID) // Gossip may have ended the pause before the command arrived.
+		if x.orders.paused[db] != nil {
 			wasPaused = true
-			replies = x.o.resume(db)
+			replies = x.orders.endPause(db)
 		}
 	})
 	if !wasPaused {
@@ -175,36 +181,36 @@ func (x *Command) Resume(db string) error {
 		}
 		return pgerr.ConsoleError("database " + db + " is not paused")
 	}
-	return x.settled(replies)
+	return x.awaitLoopReplies(replies)
 }
 
-// undo ends what a PAUSE FLEET began here, and nothing else: a database that was paused before stays paused.
-func (o *Orders) undo(ctx context.Context, order string) error {
-	x := o.Command(ctx, nil, "")
+// withdrawFleetPause ends what a PAUSE FLEET began here, and nothing else: a database that was paused before stays paused.
+func (o *Orders) withdrawFleetPause(ctx context.Context, order string) error {
+	x := o.NewCommand(ctx, nil, "")
 	var replies []chan int
-	guard.Locked(&o.mu, func() {
-		o.withdraw(standing.Pause, order)
-		replies = o.obeyPauses()
+	guard.WithLock(&o.mu, func() {
+		o.withdrawOrder(fleetorders.Pause, order)
+		replies = o.enforceFleetPauses()
 	})
-	return x.settled(replies)
+	return x.awaitLoopReplies(replies)
 }
 
-// Kill is KILL: it ends all clients and server connections of a database, or of all, at once. New clients wait for RESUME.
+// Kill runs KILL. It ends all clients and server connections of db at once, or of all databases if db is "". New clients wait for RESUME.
 func (x *Command) Kill(db string) error {
-	replies, err := x.o.pauseForKill(db)
+	replies, err := x.orders.pauseForKill(db)
 	if err != nil {
 		return err
 	}
-	if err := x.settled(replies); err != nil {
+	if err := x.awaitLoopReplies(replies); err != nil {
 		return err
 	}
-	ctx, cancel := x.limited()
+	ctx, cancel := x.withAskTimeout()
 	defer cancel()
-	if _, err := ask.Each(ctx, x.ops.System(), x.ops.Sessions(), func(r chan<- bool) any { return &frontend.Kill{Database: db, Reply: r} }); err != nil {
+	if _, err := ask.ActorOnEachLoop(ctx, x.ops.System(), x.ops.Sessions(), func(r chan<- bool) any { return &frontend.Kill{Database: db, Reply: r} }); err != nil {
 		return err
 	}
-	if err := x.settled(x.o.control(lane.Kill, db)); err != nil {
+	if err := x.awaitLoopReplies(x.orders.sendToLanes(lane.Kill, db)); err != nil {
 		return err
 	}
-	return x.until(lane.Pause, db, excuseNone)
+	return x.awaitConnectionsClosed(lane.Pause, db, allowNoneToRemain)
 }

@@ -58,9 +58,9 @@ type Switched struct {
 // Switchover makes writes wait at every member until another host is the primary, which somebody else sees to.
 func (x *Command) Switchover(s Switchover) ([]Switched, error) {
 	w := &switching{x: x, shard: s.Shard, order: rand.Text(), without: s.Without, isForced: s.IsForced}
-	r, err := x.callRoll()
-	if err := firstError(err, r.checkNames(s.Without), r.complete(s.Without)); err != nil {
-		return nil, leaves(err, "Nothing was changed: writes go on.")
+	r, err := x.fetchRoster()
+	if err := firstError(err, r.checkWithoutNames(s.Without), r.checkNoneMissing(s.Without)); err != nil {
+		return nil, withStateDetail(err, "Nothing was changed: writes go on.")
 	}
 	answers, err := w.run(time.Now().Add(s.Limit))
 	if err != nil {
@@ -71,7 +71,7 @@ func (x *Command) Switchover(s Switchover) ([]Switched, error) {
 		h, _ := readHolding(a.Rows)
 		all = append(all, Switched{Member: a.Member, From: h.from, To: h.elected, Paused: h.paused})
 	}
-	x.o.log.Info().Str("shard", w.shard).Str("from", w.from).Msg("switchover: writes resume at the new primary")
+	x.orders.log.Info().Str("shard", w.shard).Str("from", w.from).Msg("switchover: writes resume at the new primary")
 	return all, nil
 }
 
@@ -79,16 +79,16 @@ func (x *Command) Switchover(s Switchover) ([]Switched, error) {
 func (w *switching) run(deadline time.Time) ([]cluster.Answer, error) {
 	for {
 		began := time.Now()
-		answers, err := w.x.everywhere(beatLimit, holdVerb, w.holdArguments()...)
+		answers, err := w.x.runOnAllMembers(beatLimit, pauseWritesVerb, w.holdArguments()...)
 		if err != nil {
 			return nil, err
 		}
-		r, err := w.x.callRoll() // behind the answers: a member that was not asked because it is not heard is missed now
-		if err := firstError(err, r.complete(w.without)); err != nil {
+		r, err := w.x.fetchRoster() // behind the answers: a member that was not asked because it is not heard is missed now
+		if err := firstError(err, r.checkNoneMissing(w.without)); err != nil {
 			return nil, err
 		}
 		quiet, moved, err := w.read(answers)
-		whole := r.unasked(answers) == "" // who has come meanwhile is asked next time
+		whole := r.firstUnaskedMember(answers) == "" // who has come meanwhile is asked next time
 		switch {
 		case err != nil:
 			return nil, err
@@ -97,7 +97,7 @@ func (w *switching) run(deadline time.Time) ([]cluster.Answer, error) {
 			return answers, nil
 		case quiet && !w.ready:
 			w.ready = true
-			w.x.o.log.Info().Str("shard", w.shard).Str("from", w.from).Msg("switchover: writes are paused: switch over now")
+			w.x.orders.log.Info().Str("shard", w.shard).Str("from", w.from).Msg("switchover: writes are paused: switch over now")
 			w.x.notice("writes of shard " + w.shard + PausedEverywhere + w.except() + ": switch over from " + w.from + " now")
 			w.x.caller.Flush()
 		}
@@ -114,7 +114,7 @@ func (w *switching) run(deadline time.Time) ([]cluster.Answer, error) {
 			return nil, context.Cause(w.x.ctx)
 		case <-time.After(time.Until(next)):
 		}
-		if w.x.caller.Gone() {
+		if w.x.caller.HasDisconnected() {
 			return nil, errClientGone
 		}
 	}
@@ -206,12 +206,12 @@ func (w *switching) late(answers []cluster.Answer) error {
 // abort lets writes go on everywhere. A member that does not hear of it lets them go on when holdFor is over.
 func (w *switching) abort(err error) error {
 	// Here at once, whatever the fleet's actor does.
-	w.x.o.release(w.shard, w.order)
+	w.x.orders.release(w.shard, w.order)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(w.x.ctx), holdFor)
 	defer cancel()
-	_, _ = w.x.o.everywhere(ctx, holdFor, releaseVerb, w.shard, w.order)
-	e := ask.AsError(err)
-	w.x.o.log.Warn().Str("shard", w.shard).Str("from", w.from).Str("reason", ask.InOneLine(e)).Msg("switchover: given up, writes resume")
+	_, _ = w.x.orders.runOnAllMembers(ctx, holdFor, resumeWritesVerb, w.shard, w.order)
+	e := ask.ToClientError(err)
+	w.x.orders.log.Warn().Str("shard", w.shard).Str("from", w.from).Str("reason", ask.ErrorAsOneLine(e)).Msg("switchover: given up, writes resume")
 	given := pgerr.ConsoleError("SWITCHOVER of shard " + w.shard + " was aborted, writes resume")
 	if e.Code != given.Code { // a cancel, the end of the process
 		return e.WithDetail(given.Message)

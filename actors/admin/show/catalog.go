@@ -4,38 +4,75 @@ import (
 	"strings"
 	"time"
 
-	"fencepost/internal/catalog/watch"
+	"fencepost/internal/catalog"
+	"fencepost/internal/catalog/catalogcache"
 )
 
-// showCatalog is SHOW CATALOG: a row for each database that was looked at, and behind it one for each function that makes it pay.
-func showCatalog(x *Request) *Table {
-	t := &Table{Columns: "ssssssssssqqqiq", Names: []string{"shard", "database", "server", "function", "effects", "why", "reached_by", "extension",
-		"state", "error", "age_us", "interval_us", "look_us", "functions", "looks"}}
-	for _, s := range x.Process.Catalogs().Statuses(time.Now()) {
-		server := "primary"
-		if s.Standby {
-			server = "standby"
-		}
-		row := map[string]any{"shard": s.Shard, "database": s.Database, "server": server, "state": catalogState(s),
-			"interval_us": s.Interval.Microseconds(), "looks": int64(s.Looks)}
-		if s.Catalog != nil {
-			row["age_us"], row["look_us"], row["functions"] = s.Age.Microseconds(), s.Cost.Microseconds(), s.Catalog.Functions()
-		}
-		if s.Err != nil {
-			row["error"] = strings.ToValidUTF8(s.Err.Error(), "?") // in the encoding of whoever lent the connection
-		}
-		t.blank(row)
-		for _, f := range s.Catalog.Suspects() {
-			t.blank(map[string]any{"shard": s.Shard, "database": s.Database, "server": server, "function": f.Name, "effects": f.Does.String(),
-				"why": f.Why, "reached_by": OrNull(f.ReachedBy), "extension": OrNull(f.Extension)})
-		}
-	}
-	return t
+// catalogRow describes a database's catalog or, if isFunction is true, one function in that catalog.
+type catalogRow struct {
+	catalogcache.Status
+	isFunction bool
+	function   catalog.StatefulCode
 }
 
-func catalogState(s watch.Status) string {
+var catalogColumns = Columns[catalogRow]{
+	{"shard", Text, func(r *catalogRow) any { return r.Shard }},
+	{"database", Text, func(r *catalogRow) any { return r.Database }},
+	{"server", Text, (*catalogRow).server},
+	{"function", Text, func(r *catalogRow) any { return nullUnless(r.isFunction, r.function.Name) }},
+	{"effects", Text, func(r *catalogRow) any { return nullUnless(r.isFunction, r.function.Flags.String()) }},
+	{"why", Text, func(r *catalogRow) any { return nullUnless(r.isFunction, r.function.Reason) }},
+	{"reached_by", Text, func(r *catalogRow) any { return NullIfEmpty(r.function.IndirectCallers) }},
+	{"extension", Text, func(r *catalogRow) any { return NullIfEmpty(r.function.Extension) }},
+	{"state", Text, func(r *catalogRow) any { return nullUnless(!r.isFunction, catalogState(r.Status)) }},
+	{"error", Text, (*catalogRow).lastError},
+	{"age_us", Int8, func(r *catalogRow) any { return nullUnless(r.describesCatalog(), r.Age.Microseconds()) }},
+	{"interval_us", Int8, func(r *catalogRow) any { return nullUnless(!r.isFunction, r.Interval.Microseconds()) }},
+	{"look_us", Int8, func(r *catalogRow) any { return nullUnless(r.describesCatalog(), r.LastFetchTime.Microseconds()) }},
+	{"functions", Int4, (*catalogRow).functionCount},
+	{"looks", Int8, func(r *catalogRow) any { return nullUnless(!r.isFunction, int64(r.FetchCount)) }},
+}
+
+// showCatalog is SHOW CATALOG. It has a row for each database whose catalog Fencepost has tried to read. After each such row comes a row
+// for each function or other code in that database that may change session state.
+func showCatalog(x *Request) *Table {
+	var rows []catalogRow
+	for _, s := range x.Process.Catalogs().Statuses(time.Now()) {
+		rows = append(rows, catalogRow{Status: s})
+		for _, f := range s.Catalog.StatefulCode() {
+			rows = append(rows, catalogRow{Status: s, isFunction: true, function: f})
+		}
+	}
+	return catalogColumns.BuildTable(rows)
+}
+
+// describesCatalog reports whether the row is that of a database whose catalog has been read.
+func (r *catalogRow) describesCatalog() bool { return !r.isFunction && r.Catalog != nil }
+
+func (r *catalogRow) server() any {
+	if r.Standby {
+		return "standby"
+	}
+	return "primary"
+}
+
+func (r *catalogRow) lastError() any {
+	if r.isFunction || r.Err == nil {
+		return null{}
+	}
+	return strings.ToValidUTF8(r.Err.Error(), "?") // The text is in the encoding of the client that lent the connection.
+}
+
+func (r *catalogRow) functionCount() any {
+	if !r.describesCatalog() {
+		return null{}
+	}
+	return r.Catalog.UserFunctionCount()
+}
+
+func catalogState(s catalogcache.Status) string {
 	switch {
-	case s.Known:
+	case s.IsCurrent:
 		return "known"
 	case s.Catalog == nil:
 		return "unknown"

@@ -1,14 +1,26 @@
 package show
 
+import "fencepost/actors/frontend/shared"
+
+var failoverColumns = Columns[shared.Failover]{
+	{"time", Text, func(f *shared.Failover) any { return formatTimestamp(f.At) }},
+	{"client", Int8, func(f *shared.Failover) any { return f.Client }},
+	{"user", Text, func(f *shared.Failover) any { return f.User }},
+	{"database", Text, func(f *shared.Failover) any { return f.Database }},
+	{"kind", Text, func(f *shared.Failover) any { return f.Kind }},
+	{"result", Text, failoverResult},
+	{"code", Text, func(f *shared.Failover) any { return NullIfEmpty(f.Code) }},
+	{"reason", Text, func(f *shared.Failover) any { return NullIfEmpty(f.Reason) }},
+	{"detail", Text, func(f *shared.Failover) any { return NullIfEmpty(f.Detail) }},
+	{"outcome", Text, func(f *shared.Failover) any { return NullIfEmpty(f.Outcome) }},
+}
+
 // showFailovers is SHOW FAILOVERS.
-func showFailovers(x *Request) *Table {
-	t := &Table{Columns: "sqssssssss", Names: []string{"time", "client", "user", "database", "kind", "result", "code", "reason", "detail", "outcome"}}
-	for _, f := range x.Process.Failovers().Last {
-		result := "failed"
-		if f.Code == "" {
-			result = "survived"
-		}
-		t.Add(timestamp(f.At), f.Client, f.User, f.Database, f.Kind, result, OrNull(f.Code), OrNull(f.Reason), OrNull(f.Detail), OrNull(f.Outcome))
+func showFailovers(x *Request) *Table { return failoverColumns.BuildTable(x.Process.Failovers().Last) }
+
+func failoverResult(f *shared.Failover) any {
+	if f.Code == "" {
+		return "survived"
 	}
-	return t
+	return "failed"
 }

@@ -1,84 +1,108 @@
-// Package show builds the tables of the console's SHOW commands. The status page takes its rows from the same tables.
-// The figures come from package survey, and what is wrong from package diagnosis.
+// Package show builds the tables of the console's SHOW commands. The status page takes its rows from the same tables. The figures come from
+// package introspect, and the findings about problems come from package diagnosis.
 package show
 
 import (
 	"context"
 	"sync"
 
+	"fencepost/actors/admin/introspect"
 	"fencepost/actors/admin/orders"
-	"fencepost/actors/admin/survey"
 )
 
-// Request is one SHOW command, with all that its table may need.
+// Request is one SHOW command, with everything that is needed to build its table.
 type Request struct {
-	// Context ends when the client cancels the command or leaves, or when the time for the answers is over.
+	// Context ends when the client cancels the command, or when the timeout for the actors' replies expires.
 	Context context.Context
 	// Application is the client's application_name.
 	Application string
-	// Notice sends the client a remark before the table.
-	Notice func(text string)
+	// SendNotice sends the client a notice before the table.
+	SendNotice func(text string)
 
-	Process survey.Process
-	Orders  *orders.Orders
-	History *History
-	// Disabled has the names of the databases that take no new clients.
-	Disabled *sync.Map
+	Process      introspect.Process
+	Orders       *orders.Orders
+	StatsHistory *StatsHistory
+	// DisabledDatabases has the names of the databases that take no new clients.
+	DisabledDatabases *sync.Map
 }
 
-// consoleDatabase is the name the console goes by in its own results, as in PgBouncer's.
+// consoleDatabase is the database name under which the console appears in its own results, as in PgBouncer.
 const consoleDatabase = "pgbouncer"
 
-// Tables are the results of SHOW by name, in lower case.
-var Tables = map[string]func(x *Request) (*Table, error){
+// TableBuilders maps the lower-case name after SHOW to the function that builds the result. A nil function means that the command is
+// recognized but not available.
+var TableBuilders = map[string]func(x *Request) (*Table, error){
 	"active_sockets": showSockets,
-	"catalog":        always(showCatalog),
+	"catalog":        withNilError(showCatalog),
 	"channels":       showChannels,
 	"clients":        showClients,
-	"config":         always(showConfig),
+	"config":         withNilError(showConfig),
 	"databases":      showDatabases,
-	"dns_hosts":      always(showDNSHosts),
-	"dns_zones":      empty("sqi", "zonename", "serial", "count"),
-	"elections":      always(showElections),
+	"dns_hosts":      withNilError(showDNSHosts),
+	"dns_zones":      emptyTableBuilder(dnsZoneColumns),
+	"elections":      withNilError(showElections),
 	"evidence":       showEvidence,
-	"explanations":   always(showExplanations),
-	"failovers":      always(showFailovers),
+	"explanations":   withNilError(showExplanations),
+	"failovers":      withNilError(showFailovers),
 	"fds":            nil,
-	"findings":       always(showFindings),
+	"findings":       withNilError(showFindings),
 	"fleet":          showFleet,
 	"latency":        showLatency,
 	"lists":          showLists,
-	"loops":          always(showLoops),
-	"mem":            empty("siiii", "name", "size", "used", "free", "memtotal"),
-	"peer_pools":     empty("iiiii", "peer_id", "cl_active_cancel_req", "cl_waiting_cancel_req", "sv_active_cancel", "sv_login"),
-	"peers":          always(showPeers),
+	"loops":          withNilError(showLoops),
+	"mem":            emptyTableBuilder(memColumns),
+	"peer_pools":     emptyTableBuilder(peerPoolColumns),
+	"peers":          withNilError(showPeers),
 	"pools":          showPools,
 	"reads":          showReads,
-	"replication":    always(showReplication),
+	"replication":    withNilError(showReplication),
 	"servers":        showServers,
-	"shards":         always(showShards),
+	"shards":         withNilError(showShards),
 	"sockets":        showSockets,
-	"sources":        always(showSources),
-	"state":          always(showState),
+	"sources":        withNilError(showSources),
+	"state":          withNilError(showState),
 	"stats":          showStats,
 	"stats_averages": showStatsAverages,
 	"stats_totals":   showStatsTotals,
-	"tokens":         always(showTokens),
+	"tokens":         withNilError(showTokens),
 	"totals":         showTotals,
 	"users":          showUsers,
-	"version":        always(Version),
+	"version":        withNilError(VersionTable),
 	"waiters":        showWaiters,
 }
 
-// ScopedTables are those that take a Scope.
-var ScopedTables = map[string]func(*Request, survey.Scope) (*Table, error){"holders": showHolders, "queries": showQueries}
+// ScopedTableBuilders is like TableBuilders, for the SHOW commands that take an introspect.ReportScope.
+var ScopedTableBuilders = map[string]func(*Request, introspect.ReportScope) (*Table, error){"holders": showHolders, "queries": showQueries}
 
-// always adapts a SHOW that cannot fail.
-func always(build func(*Request) *Table) func(*Request) (*Table, error) {
+// withNilError adapts a builder that cannot fail to the signature of TableBuilders.
+func withNilError(build func(*Request) *Table) func(*Request) (*Table, error) {
 	return func(x *Request) (*Table, error) { return build(x), nil }
 }
 
-// empty is a result that never has rows here: cancels go to peers without a pool, and there is neither a watch on DNS zones nor an allocator of our own.
-func empty(columns string, names ...string) func(*Request) (*Table, error) {
-	return func(*Request) (*Table, error) { return &Table{Columns: columns, Names: names}, nil }
+// emptyTableBuilder returns a builder for a PgBouncer table that never has rows in Fencepost. Fencepost forwards cancels to peers without a
+// pool, does not watch DNS zones, and has no allocator of its own.
+func emptyTableBuilder(columns Columns[struct{}]) func(*Request) (*Table, error) {
+	return func(*Request) (*Table, error) { return columns.BuildTable(nil), nil }
+}
+
+var dnsZoneColumns = Columns[struct{}]{
+	{"zonename", Text, nil},
+	{"serial", Int8, nil},
+	{"count", Int4, nil},
+}
+
+var memColumns = Columns[struct{}]{
+	{"name", Text, nil},
+	{"size", Int4, nil},
+	{"used", Int4, nil},
+	{"free", Int4, nil},
+	{"memtotal", Int4, nil},
+}
+
+var peerPoolColumns = Columns[struct{}]{
+	{"peer_id", Int4, nil},
+	{"cl_active_cancel_req", Int4, nil},
+	{"cl_waiting_cancel_req", Int4, nil},
+	{"sv_active_cancel", Int4, nil},
+	{"sv_login", Int4, nil},
 }

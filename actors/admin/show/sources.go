@@ -4,22 +4,39 @@ import (
 	"time"
 
 	"fencepost/actors/admin/ask"
+	"fencepost/actors/shard/election"
 )
 
-// showSources is SHOW SOURCES, which PgBouncer has not: the last notice of each cluster manager.
+// sourceRow is a source with the name of its shard.
+type sourceRow struct {
+	election.SourceRow
+	shard string
+}
+
+var sourceColumns = Columns[sourceRow]{
+	{"shard", Text, func(s *sourceRow) any { return s.shard }},
+	{"url", Text, func(s *sourceRow) any { return s.Name }},
+	{"state", Text, func(s *sourceRow) any { return s.State }},
+	{"named", Text, func(s *sourceRow) any { return NullIfEmpty(s.Notice.Leader.Name) }},
+	{"generation", Int8, func(s *sourceRow) any { return nullUnless(s.hasReported(), s.Notice.Generation) }},
+	{"age_ms", Int8, func(s *sourceRow) any { return nullUnless(s.hasReported(), time.Since(s.Heard).Milliseconds()) }},
+	{"notice", Text, func(s *sourceRow) any { return nullUnless(s.hasReported(), s.Notice.String()) }},
+	{"reason", Text, func(s *sourceRow) any { return NullIfEmpty(s.Ignored) }},
+	{"last_error", Text, func(s *sourceRow) any { return NullIfEmpty(s.LastErr) }},
+}
+
+func (s *sourceRow) hasReported() bool { return !s.Heard.IsZero() }
+
+// showSources builds SHOW SOURCES, which does not exist in PgBouncer. It lists the last report of each cluster manager.
 func showSources(x *Request) *Table {
-	t := &Table{Columns: "ssssqqsss", Names: []string{"shard", "url", "state", "named", "generation", "age_ms", "notice", "reason", "last_error"}}
-	for _, d := range ask.Shards(x.Process, x.Process.Shards()...).Answers(x.Context) {
+	t := sourceColumns.BuildTable(nil)
+	for _, d := range ask.RequestShardRows(x.Process, x.Process.Shards()...).AwaitReplies(x.Context) {
 		if d.Row == nil {
-			t.blank(map[string]any{"shard": d.Name, "reason": NoAnswer})
+			t.addSparseRow(map[string]any{"shard": d.Name, "reason": ShardTimeoutMessage})
 			continue
 		}
 		for _, s := range d.Row.Sources {
-			var generation, age, notice any = null{}, null{}, null{}
-			if !s.Heard.IsZero() {
-				generation, age, notice = s.Notice.Generation, time.Since(s.Heard).Milliseconds(), s.Notice.String()
-			}
-			t.Add(d.Name, s.Name, s.State, OrNull(s.Notice.Leader.Name), generation, age, notice, OrNull(s.Ignored), OrNull(s.LastErr))
+			sourceColumns.addRow(t, &sourceRow{SourceRow: s, shard: d.Name})
 		}
 	}
 	return t

@@ -10,28 +10,13 @@ import (
 	"fencepost/internal/wire"
 )
 
-// Table is a result of SHOW. Columns is one letter per name, PgBouncer's: s text, i int4, q int8, N numeric.
+// Table is the result set of a console command. Columns.BuildTable makes one.
 type Table struct {
-	Columns string
-	Names   []string
+	columns []wire.Column
 	rows    [][]string
 }
 
-var oids = map[byte]uint32{'s': wire.OIDText, 'i': wire.OIDInt4, 'q': wire.OIDInt8, 'N': wire.OIDNumeric}
-
-// Add adds a row; values are as the columns say: string, null, bool (0 or 1) or any integer.
-func (t *Table) Add(values ...any) {
-	if len(values) != len(t.Names) {
-		panic(fmt.Sprintf("admin: %d values for %d columns", len(values), len(t.Names)))
-	}
-	row := make([]string, len(values))
-	for i, v := range values {
-		row[i] = text(v)
-	}
-	t.rows = append(t.rows, row)
-}
-
-func text(v any) string {
+func formatValue(v any) string {
 	switch v := v.(type) {
 	case string:
 		return v
@@ -55,41 +40,44 @@ func text(v any) string {
 // null is SQL's NULL.
 type null struct{}
 
-// OrNull is s, or NULL where s is empty.
-func OrNull(s string) any {
+// NullIfEmpty returns s, or NULL if s is empty.
+func NullIfEmpty(s string) any {
 	if s == "" {
 		return null{}
 	}
 	return s
 }
 
-// OrNone is n, or NULL where n is 0 because it is not known.
-func OrNone(n uint64) any {
+// NullIfZero returns n, or NULL if n is 0. It is for values where 0 means unknown.
+func NullIfZero(n uint64) any {
 	if n == 0 {
 		return null{}
 	}
 	return n
 }
 
-// blank adds a row that has the values given by name and is NULL elsewhere.
-func (t *Table) blank(values map[string]any) {
-	row := make([]any, len(t.Names))
-	for i, name := range t.Names {
-		row[i] = null{}
-		if v, ok := values[name]; ok {
-			row[i] = v
-		}
+// nullUnless returns value if isKnown is true, and otherwise NULL.
+func nullUnless(isKnown bool, value any) any {
+	if !isKnown {
+		return null{}
 	}
-	t.Add(row...)
+	return value
+}
+
+// addSparseRow adds an exceptional row, such as the row of a shard that has not answered. The map's keys are column names, and a column
+// without an entry is NULL.
+func (t *Table) addSparseRow(values map[string]any) {
+	row := make([]string, len(t.columns))
+	for i, c := range t.columns {
+		value, isNamed := values[c.Name]
+		row[i] = formatValue(nullUnless(isNamed, value))
+	}
+	t.rows = append(t.rows, row)
 }
 
 // Encode appends the result as protocol messages.
 func (t *Table) Encode(dst []byte, tag string) []byte {
-	columns := make([]wire.Column, len(t.Names))
-	for i, n := range t.Names {
-		columns[i] = wire.Column{Name: n, Type: oids[t.Columns[i]]}
-	}
-	dst = wire.AppendRowDescription(dst, columns)
+	dst = wire.AppendRowDescription(dst, t.columns)
 	for _, r := range t.rows {
 		dst = wire.AppendDataRow(dst, safeValues(r))
 	}
@@ -101,44 +89,44 @@ func safeValues(row []string) []string {
 	safe := slices.Clone(row)
 	for i, value := range row {
 		if value != wire.Null {
-			safe[i] = safetext.Lines(value)
+			safe[i] = safetext.SanitizeLines(value)
 		}
 	}
 	return safe
 }
 
-// timestamp is a time as PgBouncer shows it.
-func timestamp(t time.Time) string {
+// formatTimestamp formats a time as PgBouncer does. It returns "" for the zero time.
+func formatTimestamp(t time.Time) string {
 	if t.IsZero() {
 		return ""
 	}
 	return t.Local().Format("2006-01-02 15:04:05 MST")
 }
 
-// pointer stands where PgBouncer shows an address in memory.
-func pointer(id uint64) string {
+// formatIDAsPointer formats an ID for a column in which PgBouncer shows a memory address. It returns "" for 0.
+func formatIDAsPointer(id uint64) string {
 	if id == 0 {
 		return ""
 	}
 	return "0x" + strconv.FormatUint(id, 16)
 }
 
-// whole and micros split a duration as PgBouncer's columns wait and wait_us do.
-func whole(d time.Duration) int  { return int(d / time.Second) }
-func micros(d time.Duration) int { return int(d % time.Second / time.Microsecond) }
+// wholeSeconds and subsecondMicros split a duration as PgBouncer's columns wait and wait_us do.
+func wholeSeconds(d time.Duration) int    { return int(d / time.Second) }
+func subsecondMicros(d time.Duration) int { return int(d % time.Second / time.Microsecond) }
 
-// Row is a row of the console by column; NULL is "".
+// Row is a row of a Table, as a map from column name to value. NULL is "".
 type Row map[string]string
 
-// ByName returns the rows.
-func (t *Table) ByName() (rows []Row) {
+// RowMaps returns the table's rows as maps by column name.
+func (t *Table) RowMaps() (rows []Row) {
 	for _, values := range t.rows {
 		row := make(Row, len(values))
 		for i, v := range values {
 			if v == wire.Null {
 				v = ""
 			}
-			row[t.Names[i]] = v
+			row[t.columns[i].Name] = v
 		}
 		rows = append(rows, row)
 	}

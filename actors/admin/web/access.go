@@ -106,7 +106,7 @@ func (l eitherListener) Accept() (net.Conn, error) {
 			return nil, err
 		}
 		var either *eitherConn
-		if guard.Run(func() { either = l.wrap(c) }) == nil {
+		if guard.CatchPanic(func() { either = l.wrap(c) }) == nil {
 			return either, nil
 		}
 		c.Close()

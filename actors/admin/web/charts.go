@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"fencepost/actors/admin/survey"
+	"fencepost/actors/admin/introspect"
 	"fencepost/actors/admin/web/page"
 	"fencepost/actors/lane"
 	"fencepost/internal/metrics"
@@ -39,7 +39,7 @@ type activity struct {
 }
 
 // add takes a sample of all pools, and keeps points for limit of them (0: all).
-func (c *charts) add(now time.Time, all []*survey.Pool, limit int) {
+func (c *charts) add(now time.Time, all []*introspect.PoolStatus, limit int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.first.IsZero() {
@@ -116,6 +116,6 @@ func (c *charts) of(key lane.PoolKey) []template.HTML {
 }
 
 // Sample adds to the charts what all pools have counted at a moment. Safe for any goroutine.
-func (s *Server) Sample(at time.Time, all []*survey.Pool) {
+func (s *Server) Sample(at time.Time, all []*introspect.PoolStatus) {
 	s.charts.add(at, all, s.ops.Config().Fencepost.MetricsMaxPools)
 }

@@ -1,7 +1,7 @@
 package web
 
 import (
-	"fencepost/actors/admin/survey"
+	"fencepost/actors/admin/introspect"
 	"fencepost/actors/channels"
 	"fencepost/actors/lane"
 )
@@ -19,7 +19,7 @@ type poolBound struct {
 }
 
 // fold returns at most limit pools (0: all) and the sum of the others. whole: every loop answered, so a missing pool has ended.
-func (b *poolBound) fold(all []*survey.Pool, limit int, whole bool) (rows []*survey.Pool) {
+func (b *poolBound) fold(all []*introspect.PoolStatus, limit int, whole bool) (rows []*introspect.PoolStatus) {
 	if limit != b.limit {
 		*b = poolBound{limit: limit}
 	}
@@ -35,7 +35,7 @@ func (b *poolBound) fold(all []*survey.Pool, limit int, whole bool) (rows []*sur
 	if !whole && b.named != nil {
 		return rows
 	}
-	sum := &survey.Pool{Key: otherPools, Spec: &survey.PoolSpec{}}
+	sum := &introspect.PoolStatus{Key: otherPools, Spec: &introspect.PoolSettings{}}
 	for _, p := range all {
 		switch {
 		case named[p.Key]:
@@ -48,13 +48,13 @@ func (b *poolBound) fold(all []*survey.Pool, limit int, whole bool) (rows []*sur
 	}
 	for key, last := range b.summed {
 		if now := summed[key]; now == nil || now.Logins < last.Logins || now.Assignments < last.Assignments {
-			survey.AddStats(&b.ended, last)
+			introspect.AddLaneStats(&b.ended, last)
 		}
 	}
 	if b.named, b.summed = named, summed; len(summed) == 0 {
 		return rows
 	}
-	survey.AddStats(&sum.Stats, &b.ended)
+	introspect.AddLaneStats(&sum.Stats, &b.ended)
 	return append(rows, sum)
 }
 
@@ -69,7 +69,7 @@ func (b *poolBound) listeners(all []channels.Row, _ bool) (rows []channels.Row) 
 }
 
 // merge adds a pool to a sum, which has a spec of its own.
-func merge(p, o *survey.Pool) {
+func merge(p, o *introspect.PoolStatus) {
 	if o.Spec != nil {
 		p.Spec.Size += o.Spec.Size
 	}
@@ -87,5 +87,5 @@ func merge(p, o *survey.Pool) {
 	for i, n := range o.Pinned {
 		p.Pinned[i] += n
 	}
-	survey.AddStats(&p.Stats, &o.Stats)
+	introspect.AddLaneStats(&p.Stats, &o.Stats)
 }

@@ -6,16 +6,16 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/actors/admin/survey"
+	"fencepost/actors/admin/introspect"
 	"fencepost/actors/admin/web/page"
 	"fencepost/actors/lane"
 	"fencepost/internal/metrics"
 )
 
 // somePools has a pool for each letter, with n transactions.
-func somePools(names string, n int) (all []*survey.Pool) {
+func somePools(names string, n int) (all []*introspect.PoolStatus) {
 	for _, name := range names {
-		all = append(all, &survey.Pool{Key: lane.PoolKey{Database: string(name)}, Stats: lane.Stats{Transactions: uint64(n)}})
+		all = append(all, &introspect.PoolStatus{Key: lane.PoolKey{Database: string(name)}, Stats: lane.Stats{Transactions: uint64(n)}})
 	}
 	return all
 }
@@ -61,7 +61,7 @@ func TestOtherPoolHasEveryGauge(t *testing.T) {
 	t.Parallel()
 	pools := somePools("abc", 1)
 	for _, p := range pools {
-		p.Spec = &survey.PoolSpec{Size: 1}
+		p.Spec = &introspect.PoolSettings{Size: 1}
 		fields := reflect.ValueOf(p).Elem()
 		for i := range fields.NumField() {
 			if field := fields.Field(i); field.CanInt() {
@@ -73,7 +73,7 @@ func TestOtherPoolHasEveryGauge(t *testing.T) {
 	}
 	var b poolBound
 	other := b.fold(pools, 1, true)[1]
-	for _, c := range poolColumns {
+	for _, c := range poolMetrics {
 		if c.typ == metrics.Gauge && c.value(other) == 0 {
 			t.Errorf("pool_%s is 0 for %s", c.name, other.Key.Database)
 		}

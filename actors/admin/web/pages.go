@@ -10,10 +10,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"fencepost/actors/admin/prose"
+	"fencepost/actors/admin/humanize"
 	"fencepost/actors/admin/web/page"
 	"fencepost/actors/shard/story"
-	"fencepost/internal/queries"
+	"fencepost/internal/querystats"
 )
 
 const (
@@ -41,16 +41,16 @@ type frame struct {
 func (s *Server) routePages(mux *http.ServeMux) {
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) {
 		if !strings.Contains(r.Header.Get("Accept"), "text/html") {
-			s.index(w, r)
+			s.servePlainTextStatus(w, r)
 			return
 		}
 		s.render(w, "status", s.gatherFirst(r))
 	})
 	mux.HandleFunc("GET /pools", func(w http.ResponseWriter, r *http.Request) { s.render(w, "pools", s.gather(r, listedPools)) })
-	mux.Handle("GET /holders", s.usagePage("holders", "Holders", listedHolders, s.listHolders))
-	mux.Handle("GET /queries", s.usagePage("queries", "Queries", 2*queries.MaxShapes, s.listQueries))
+	mux.Handle("GET /holders", s.listPageHandler("holders", "Holders", maxListedHolders, s.addHoldersToPage))
+	mux.Handle("GET /queries", s.listPageHandler("queries", "Queries", 2*querystats.MaxShapes, s.addQueriesToPage))
 	mux.HandleFunc("GET /failovers/{id}", s.failover)
-	mux.HandleFunc("GET /debug/survey", s.serveSurvey)
+	mux.HandleFunc("GET /debug/survey", s.serveSnapshotJSON)
 	mux.HandleFunc("GET /events", s.events)
 	mux.Handle("GET /assets/{file}", http.StripPrefix("/assets", http.FileServerFS(page.Assets)))
 }
@@ -58,13 +58,13 @@ func (s *Server) routePages(mux *http.ServeMux) {
 func (s *Server) gatherFirst(r *http.Request) *page.Status {
 	s.frames.mu.Lock()
 	defer s.frames.mu.Unlock()
-	return s.first(r.Context(), s.showsTexts(r))
+	return s.collectHomePage(r.Context(), s.mayShowSQLAndAddresses(r))
 }
 
 func (s *Server) gather(r *http.Request, mostPools int) *page.Status {
 	s.frames.mu.Lock()
 	defer s.frames.mu.Unlock()
-	return s.status(r.Context(), mostPools, false)
+	return s.collectStatus(r.Context(), mostPools, false)
 }
 
 func (s *Server) render(w http.ResponseWriter, name string, st *page.Status) {
@@ -89,7 +89,7 @@ func (s *Server) failover(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "image/svg+xml")
 		_, _ = w.Write(page.Picture(st.Stories[i], s.Name, st.At))
 	default:
-		st.Root, st.Headline, st.Stories = "../", prose.Title(st.Stories[i]), st.Stories[i:]
+		st.Root, st.Headline, st.Stories = "../", humanize.FailoverTitle(st.Stories[i]), st.Stories[i:]
 		s.render(w, "failover", st)
 	}
 }
@@ -106,7 +106,7 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("X-Accel-Buffering", "no") // for nginx
 	control := http.NewResponseController(w)
 	for s.access(r) == http.StatusOK {
-		event, next, err := s.frame(s.showsTexts(r))
+		event, next, err := s.frame(s.mayShowSQLAndAddresses(r))
 		if err != nil {
 			return // the page itself shows the error
 		}
@@ -131,7 +131,7 @@ func (s *Server) frame(texts bool) (event []byte, next time.Time, err error) {
 		f = &s.frames.withTexts
 	}
 	if time.Since(f.at) >= frameEvery {
-		body, err := page.Render("live", s.first(context.Background(), texts))
+		body, err := page.Render("live", s.collectHomePage(context.Background(), texts))
 		if err != nil {
 			return nil, time.Time{}, err
 		}

@@ -45,7 +45,7 @@ func awsHeader() string {
 
 // balancedServer is a Server on a loopback address whose connections are pipes, so that it runs in a synctest bubble.
 type balancedServer struct {
-	admin.Operations
+	admin.ProcessControl
 	server   *Server
 	config   atomic.Pointer[config.Config]
 	incoming chan net.Conn
@@ -57,11 +57,11 @@ type loopbackConn struct{ net.Conn }
 
 func (loopbackConn) RemoteAddr() net.Addr { return loopbackAddr }
 
-func (b *balancedServer) Config() *config.Config     { return b.config.Load() }
-func (*balancedServer) Draining() bool               { return false }
-func (*balancedServer) Readiness() readiness.Verdict { return readiness.Verdict{} }
-func (*balancedServer) Loops() []eventloop.Loop      { return nil }
-func (*balancedServer) Addr() net.Addr               { return loopbackAddr }
+func (b *balancedServer) Config() *config.Config              { return b.config.Load() }
+func (*balancedServer) Draining() bool                        { return false }
+func (*balancedServer) Readiness() readiness.RedirectDecision { return readiness.RedirectDecision{} }
+func (*balancedServer) Loops() []eventloop.Loop               { return nil }
+func (*balancedServer) Addr() net.Addr                        { return loopbackAddr }
 
 func (b *balancedServer) Accept() (net.Conn, error) {
 	if c, open := <-b.incoming; open {
@@ -129,7 +129,7 @@ func TestProxyHeaders(t *testing.T) {
 		"LOCAL with a TLV":   binaryHeader("\x20\x00", "\x04\x00\x01\x00"),
 		"AWS":                awsHeader(),
 		"Azure":              binaryHeader("\x21\x11", ipv4Addresses+"\xee\x00\x05\x01\x01\x02\x03\x04"),
-		"the longest":        binaryHeader("\x20\x00", strings.Repeat("\x00", wire.MaxProxyBlock)),
+		"the longest":        binaryHeader("\x20\x00", strings.Repeat("\x00", wire.MaxProxyV2Payload)),
 	}
 	withBalancedServer(t, balancerListed, func(t *testing.T, b *balancedServer) {
 		check := func(what string, want int, pieces ...string) {
@@ -183,7 +183,7 @@ func TestProxyHeaderEndsTheRightsOfLoopback(t *testing.T) {
 		showsTexts := make(chan bool, 1)
 		routes := b.server.http.Handler
 		b.server.http.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			showsTexts <- b.server.showsTexts(r)
+			showsTexts <- b.server.mayShowSQLAndAddresses(r)
 			routes.ServeHTTP(w, r)
 		})
 		for header, want := range map[string]int{

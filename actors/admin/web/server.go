@@ -21,10 +21,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"fencepost/actors/admin"
-	"fencepost/actors/admin/prose"
+	"fencepost/actors/admin/humanize"
 	"fencepost/internal/guard"
+	"fencepost/internal/loglimit"
 	"fencepost/internal/metrics"
-	"fencepost/internal/seldom"
 	"fencepost/internal/tlsconf"
 	"fencepost/internal/tracing"
 )
@@ -41,17 +41,17 @@ type Server struct {
 	frames   frames
 	spared   sync.Map // connections that Stop closes at once
 	stopping atomic.Bool
-	ops      admin.Operations
+	ops      admin.ProcessControl
 	log      zerolog.Logger
 	http     *http.Server
 	listener net.Listener
 	served   chan struct{} // closed when the goroutine that accepts has ended
 
-	refusedHeaders seldom.Shared // limits the log lines about refused PROXY headers
+	refusedHeaders loglimit.SyncLimiter // limits the log lines about refused PROXY headers
 }
 
 // NewServer makes the HTTP server of a process: Listen opens its port, Serve begins to answer.
-func NewServer(ops admin.Operations, log zerolog.Logger) *Server {
+func NewServer(ops admin.ProcessControl, log zerolog.Logger) *Server {
 	return &Server{ops: ops, log: log}
 }
 
@@ -96,7 +96,7 @@ func (s *Server) Serve() {
 		ErrorLog:          stdlog.New(httpLog{s.log}, "", 0),
 		ConnContext:       func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) },
 		ConnState: func(c net.Conn, state http.ConnState) {
-			guard.Contain(func() { s.spare(c.(*eitherConn), state == http.StateNew) })
+			guard.LogPanicAndContinue(func() { s.spare(c.(*eitherConn), state == http.StateNew) })
 		},
 	}
 	closeSpared := func() {
@@ -105,10 +105,10 @@ func (s *Server) Serve() {
 			c.(net.Conn).Close()
 		}
 	}
-	s.http.RegisterOnShutdown(func() { guard.Contain(closeSpared) })
+	s.http.RegisterOnShutdown(func() { guard.LogPanicAndContinue(closeSpared) })
 	s.charts.add(time.Now(), nil, 0)
 	s.served = make(chan struct{})
-	guard.Loop(nil, func() { // ended by Stop
+	guard.GoRestartOnPanic(nil, func() { // ended by Stop
 		if err := s.http.Serve(eitherListener{l, s}); !errors.Is(err, http.ErrServerClosed) {
 			s.log.Error().Err(err).Msg("http server failed")
 		}
@@ -174,22 +174,22 @@ func (s *Server) Handler(loopback bool) http.Handler {
 	s.loopback = loopback
 	mux := http.NewServeMux()
 	registry := metrics.NewRegistry()
-	registry.MustRegister(metrics.NewCollector(Source(s.ops, s.Tracer), 0, func(err error) {
+	registry.MustRegister(metrics.NewCollector(MetricsSource(s.ops, s.Tracer), 0, func(err error) {
 		s.log.Warn().Err(err).Msg("metrics are not complete")
 	}))
 	mux.Handle("GET /metrics", metrics.Handler(registry, func(r *http.Request, family string) bool {
-		return family == metrics.Prefix+shapeTexts && !s.showsTexts(r)
+		return family == metrics.Prefix+queryInfoMetric && !s.mayShowSQLAndAddresses(r)
 	}))
 	mux.Handle("POST /sources/{shard}", &webhook{ops: s.ops, log: s.log})
 	mux.HandleFunc("GET /healthz", s.healthz)
 	mux.HandleFunc("GET /readyz", s.readyz)
 	s.routePages(mux)
 	if loopback {
-		mux.HandleFunc("GET /debug/pprof/", unlessRelayed(pprof.Index))
-		mux.HandleFunc("GET /debug/pprof/cmdline", unlessRelayed(pprof.Cmdline))
-		mux.HandleFunc("GET /debug/pprof/profile", unlessRelayed(pprof.Profile))
-		mux.HandleFunc("GET /debug/pprof/symbol", unlessRelayed(pprof.Symbol))
-		mux.HandleFunc("GET /debug/pprof/trace", unlessRelayed(pprof.Trace))
+		mux.HandleFunc("GET /debug/pprof/", hideFromProxiedRequests(pprof.Index))
+		mux.HandleFunc("GET /debug/pprof/cmdline", hideFromProxiedRequests(pprof.Cmdline))
+		mux.HandleFunc("GET /debug/pprof/profile", hideFromProxiedRequests(pprof.Profile))
+		mux.HandleFunc("GET /debug/pprof/symbol", hideFromProxiedRequests(pprof.Symbol))
+		mux.HandleFunc("GET /debug/pprof/trace", hideFromProxiedRequests(pprof.Trace))
 	}
 	return answerPanics(s.guard(mux))
 }
@@ -197,7 +197,7 @@ func (s *Server) Handler(loopback bool) http.Handler {
 // answerPanics turns a panic into status 500. Package http would only close the connection, and nothing would count it.
 func answerPanics(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if guard.Run(func() { next.ServeHTTP(w, r) }) != nil {
+		if guard.CatchPanic(func() { next.ServeHTTP(w, r) }) != nil {
 			plain(w, http.StatusInternalServerError, "Fencepost had an internal error. Its log has the details.\n")
 		}
 	})
@@ -209,7 +209,7 @@ func plain(w http.ResponseWriter, status int, body string) {
 	w.WriteHeader(status)
 	lines := strings.Split(body, "\n")
 	for i := range lines {
-		lines[i] = prose.Printable(lines[i])
+		lines[i] = humanize.ReplaceUnprintableWithSpaces(lines[i])
 	}
 	_, _ = io.WriteString(w, strings.Join(lines, "\n"))
 }
@@ -217,7 +217,7 @@ func plain(w http.ResponseWriter, status int, body string) {
 // healthz answers 200 while every event loop gives signs of life. It asks no loop and no server: PostgreSQL being away
 // is no reason to restart the pooler.
 func (s *Server) healthz(w http.ResponseWriter, _ *http.Request) {
-	if reason := admin.StuckLoops(s.ops, time.Now()); reason != "" {
+	if reason := admin.DescribeStuckLoops(s.ops, time.Now()); reason != "" {
 		plain(w, http.StatusServiceUnavailable, reason+"\n")
 		return
 	}
@@ -227,7 +227,7 @@ func (s *Server) healthz(w http.ResponseWriter, _ *http.Request) {
 // readyz answers 200 while clients are taken and no shutdown sends them away, also while a shard has no primary:
 // standbys serve and writes wait. The exception is a primary that another member has: see package readiness.
 func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
-	if s.ops.Draining() && !s.ops.ServesAlone() {
+	if s.ops.Draining() && !s.ops.ServesWhileDraining() {
 		plain(w, http.StatusServiceUnavailable, "draining\n")
 		return
 	}

@@ -6,19 +6,23 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/asynkron/protoactor-go/actor"
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/admin"
+	"fencepost/actors/admin/web/page"
 	"fencepost/internal/config"
 	"fencepost/soak/rig/poll"
 )
 
 // settled is a process of which only the settings are asked.
 type settled struct {
-	admin.Operations
+	admin.ProcessControl
 	config *config.Config
 }
 
@@ -116,4 +120,32 @@ func (s *Server) Addr() net.Addr {
 		return nil
 	}
 	return s.listener.Addr()
+}
+
+// versioned is a process without a fleet, of which only the settings and the version are asked.
+type versioned struct{ settled }
+
+func (versioned) Version() string { return "test" }
+
+func (versioned) Fleet() *actor.PID { return nil }
+
+// Only one request at a time collects a list. One that panics must not keep the later ones out.
+func TestListPageIsServedAfterAPanic(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := NewServer(versioned{settled{config: &config.Config{}}}, zerolog.Nop())
+		isBroken := true
+		handler := answerPanics(s.listPageHandler("holders", "Holders", maxListedHolders, func(context.Context, *page.Status, int) {
+			if isBroken {
+				panic("broken")
+			}
+		}))
+		for _, want := range []int{http.StatusInternalServerError, http.StatusOK} {
+			answer := httptest.NewRecorder()
+			handler.ServeHTTP(answer, httptest.NewRequest(http.MethodGet, "/holders", nil))
+			if answer.Code != want {
+				t.Errorf("status %d, want %d: %s", answer.Code, want, answer.Body)
+			}
+			isBroken = false
+		}
+	})
 }

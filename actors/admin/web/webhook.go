@@ -17,18 +17,18 @@ import (
 	"fencepost/actors/shard/election"
 	notices "fencepost/actors/shard/source"
 	"fencepost/internal/config"
-	"fencepost/internal/seldom"
+	"fencepost/internal/loglimit"
 )
 
 // webhook serves POST /sources/{shard}: a notice from a script (docs/managers.md).
 type webhook struct {
-	ops admin.Operations
+	ops admin.ProcessControl
 	log zerolog.Logger
 	// Wrong secrets have a quota of their own, so that a stranger cannot shut the manager out.
 	wrong quota
 	right sync.Map // *quota by shard
 
-	wrongLine, unfollowedLine seldom.Shared
+	wrongLine, unfollowedLine loglimit.SyncLimiter
 }
 
 const (
@@ -93,7 +93,7 @@ func (h *webhook) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (h *webhook) serve(w http.ResponseWriter, r *http.Request) (status int, text string) {
 	name := r.PathValue("shard")
 	if !h.authorized(r, name) {
-		if _, due := h.wrongLine.Due(time.Now()); due {
+		if _, due := h.wrongLine.ShouldLog(time.Now()); due {
 			h.log.Warn().Str("from", r.RemoteAddr).Msg("webhook: wrong secret")
 		}
 		if !h.wrong.allow(wrongPerSecond, time.Second) {
@@ -114,10 +114,10 @@ func (h *webhook) serve(w http.ResponseWriter, r *http.Request) (status int, tex
 	if i := slices.IndexFunc(refs, func(r ask.ShardRef) bool { return r.Name == name }); i >= 0 {
 		h.ops.System().Root.Send(refs[i].PID, &notices.Named{Source: config.Webhook, Notice: notice, Reply: reply})
 	}
-	receipt, ok := ask.Await(ctx, reply)
+	receipt, ok := ask.AwaitReply(ctx, reply)
 	switch {
 	case !ok:
-		return http.StatusServiceUnavailable, show.NoAnswer
+		return http.StatusServiceUnavailable, show.ShardTimeoutMessage
 	case receipt.Rejected != "":
 		return http.StatusConflict, receipt.Rejected
 	}
@@ -132,11 +132,11 @@ func (h *webhook) spread(ctx context.Context, name string, notice election.Notic
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), spreadLimit) // also for a sender that does not wait
 	defer cancel()
-	for _, o := range h.ops.Others(ctx, name, notice.Kept()) {
-		if o.Refusal != "" {
-			status, text = http.StatusAccepted, text+"; "+o.String()+" on the same port does not follow it: "+o.Refusal
-			if _, due := h.unfollowedLine.Due(time.Now()); due {
-				h.log.Warn().Str("shard", name).Int("pid", o.PID).Str("reason", o.Refusal).Msg("webhook: another process on this port does not follow the notice")
+	for _, o := range h.ops.ContactPeerProcesses(ctx, name, notice.ToRecord()) {
+		if o.RefusalReason != "" {
+			status, text = http.StatusAccepted, text+"; "+o.String()+" on the same port does not follow it: "+o.RefusalReason
+			if _, due := h.unfollowedLine.ShouldLog(time.Now()); due {
+				h.log.Warn().Str("shard", name).Int("pid", o.PID).Str("reason", o.RefusalReason).Msg("webhook: another process on this port does not follow the notice")
 			}
 		}
 	}

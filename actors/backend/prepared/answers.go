@@ -7,27 +7,27 @@ import (
 
 // These are the messages that the cache follows.
 var (
-	clientsParse    = conversation.Message{Type: wire.MsgParse, Owner: conversation.Followed}
-	clientsDescribe = conversation.Message{Type: wire.MsgDescribe, Owner: conversation.Followed}
-	clientsClose    = conversation.Message{Type: wire.MsgClose, Owner: conversation.Followed}
-	addedParse      = conversation.Message{Type: wire.MsgParse, Owner: conversation.Statements}
-	addedDescribe   = conversation.Message{Type: wire.MsgDescribe, Owner: conversation.Statements}
-	addedClose      = conversation.Message{Type: wire.MsgClose, Owner: conversation.Statements}
-	deallocation    = conversation.Message{Type: wire.MsgClose, Owner: conversation.Deallocation}
+	clientsParse    = conversation.PendingMessage{Type: wire.MsgParse, Owner: conversation.OwnerClientStatement}
+	clientsDescribe = conversation.PendingMessage{Type: wire.MsgDescribe, Owner: conversation.OwnerClientStatement}
+	clientsClose    = conversation.PendingMessage{Type: wire.MsgClose, Owner: conversation.OwnerClientStatement}
+	addedParse      = conversation.PendingMessage{Type: wire.MsgParse, Owner: conversation.OwnerInjectedStatement}
+	addedDescribe   = conversation.PendingMessage{Type: wire.MsgDescribe, Owner: conversation.OwnerInjectedStatement}
+	addedClose      = conversation.PendingMessage{Type: wire.MsgClose, Owner: conversation.OwnerInjectedStatement}
+	deallocation    = conversation.PendingMessage{Type: wire.MsgClose, Owner: conversation.OwnerDeallocate}
 	// refused is a Parse, a Bind or a Describe. They all fail in the same way.
-	refused = conversation.Message{Type: wire.MsgBind, Owner: conversation.Refusal}
+	refused = conversation.PendingMessage{Type: wire.MsgBind, Owner: conversation.OwnerForcedError}
 )
 
 // Answered notes an answer other than ReadyForQuery in the conversation, and here what it says of ops. It reports false if the server
 // cannot have meant it.
 func (c *Cache) Answered(answerType byte) bool {
-	before := c.Conversation.AboutStatements()
+	before := c.Conversation.PendingForStatementCache()
 	if before == 0 {
-		return c.Conversation.Received(answerType)
+		return c.Conversation.MatchAnswerToPending(answerType)
 	}
-	answersOp := c.Conversation.Next().Owner.IsAboutStatements()
-	ok := c.Conversation.Received(answerType)
-	switch n := before - c.Conversation.AboutStatements(); {
+	answersOp := c.Conversation.OldestPending().Owner.IsForStatementCache()
+	ok := c.Conversation.MatchAnswerToPending(answerType)
+	switch n := before - c.Conversation.PendingForStatementCache(); {
 	case n == 0:
 	case answerType == wire.MsgErrorResponse:
 		c.failed(n, answersOp)

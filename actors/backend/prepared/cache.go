@@ -19,7 +19,7 @@ type Cache struct {
 	Conversation *conversation.Conversation
 	// counts is where the cache counts. SetContext sets it and reading.Values.
 	counts  *Counts
-	reading Reading
+	reading ParseContext
 	// hadTemporarySchema is set once the connection has had temporary objects, because the server will not notice the next one.
 	hadTemporarySchema bool
 	// hasInspection is set while the connection has Fencepost's own query about the state of a session as a prepared statement.
@@ -29,16 +29,16 @@ type Cache struct {
 	id    uint64 // of the connection, from the Clock
 	since uint64 // the Clock before the present holding began
 	held  uint32 // the number of the present holding
-	batch uint32 // that in which Reading.Change was known to hold last
+	batch uint32 // that in which ParseContext.ChangeID was known to hold last
 
-	entries
+	entryLRU
 
 	ops  []op // those before head are over
 	head int
-	uses []use // since the server was at rest
+	uses []statementUse // since the server was at rest
 
-	missed   *entry // a message waits for it, and is no hit when it comes again
-	asked    int    // Describes of ours that are unanswered
+	missed   *cacheEntry // a message waits for it, and is no hit when it comes again
+	asked    int         // Describes of ours that are unanswered
 	sqlNames bool
 }
 
@@ -55,7 +55,7 @@ type op struct {
 	// priorBytes is what the text of prior counts for in the Budget.
 	priorBytes int32
 	// Of the server connection: parsed is a statement it has when this succeeds, closed one that it has no more.
-	parsed, closed *entry
+	parsed, closed *cacheEntry
 	described      *shape // … that is asked for
 	// Of the client: a name is that of now, or no longer that of was; unnamed: it is a Parse of the unnamed statement.
 	names    *Names
@@ -63,7 +63,7 @@ type op struct {
 	unnamed  bool
 	change   uint32
 	follows  uint32 // the change that has made prior
-	prior    unnamed
+	prior    unnamedStatement
 	carried  bool // … sent by us, of what the client parsed on another server connection
 	told     bool // the client's Describe of the unnamed statement of that change
 	// refusal takes the place of the server's error, if that has the SQLSTATE code or code is empty.
@@ -74,14 +74,14 @@ type op struct {
 // open are the ops that are not answered, oldest first.
 func (c *Cache) open() []op { return c.ops[c.head:] }
 
-func (c *Cache) sent(message conversation.Message, o op) {
+func (c *Cache) sent(message conversation.PendingMessage, o op) {
 	next := c.beginOp(message)
 	o.batch = next.batch
 	*next = o
 }
 
 // beginOp notes that a message is sent, and returns its op for the caller to fill in. An op is large, so that saves copies.
-func (c *Cache) beginOp(message conversation.Message) *op {
+func (c *Cache) beginOp(message conversation.PendingMessage) *op {
 	if len(c.ops) == cap(c.ops) && c.head > len(c.ops)/2 { // no growth while at most half of it is in use
 		n := copy(c.ops, c.open())
 		clear(c.ops[n:])
@@ -89,20 +89,20 @@ func (c *Cache) beginOp(message conversation.Message) *op {
 	}
 	c.ops = slices.Grow(c.ops, 1)[:len(c.ops)+1] // Ops are cleared when they are dropped.
 	o := &c.ops[len(c.ops)-1]
-	o.batch = c.Conversation.Batch()
-	c.Conversation.SentAboutStatement(message)
+	o.batch = c.Conversation.BatchNumber()
+	c.Conversation.NoteSentStatementMessage(message)
 	return o
 }
 
 // Unsure reports whether something was sent in an earlier batch of which it is not known whether it has happened.
 func (c *Cache) Unsure() bool {
-	return len(c.open()) > 0 && c.open()[0].batch != c.Conversation.Batch()
+	return len(c.open()) > 0 && c.open()[0].batch != c.Conversation.BatchNumber()
 }
 
-// SetContext must be called before a client's message is noted. It says where to count, and gives the present Reading.Values.
+// SetContext must be called before a client's message is noted. It says where to count, and gives the present ParseContext.SettingValues.
 func (c *Cache) SetContext(counts *Counts, readingValues string) {
 	c.counts = counts
-	c.reading.Values = readingValues
+	c.reading.SettingValues = readingValues
 }
 
 // HasInspection reports whether Fencepost's own query about the state of a session is prepared on the connection.
@@ -141,7 +141,7 @@ func (c *Cache) done() {
 	o := &c.ops[c.head]
 	if o.unnamed {
 		o.names.pending--
-		o.names.store.recycle(&o.prior)
+		o.names.store.recycleUnnamedText(&o.prior)
 	}
 	if o.described != nil {
 		c.asked--
@@ -183,7 +183,7 @@ func (o *op) undoForClient(failed bool, later []op) {
 		o.names.pending--
 		o.names.here = false
 	case o.unnamed:
-		o.names.unnamedUndone(o, failed, later)
+		o.names.undoUnnamedOp(o, failed, later)
 	case o.now != nil:
 		o.names.remove(o.now.name)
 	default:
@@ -207,7 +207,7 @@ func (c *Cache) dropOldestOp() {
 // releaseOp releases the references of an op.
 func (c *Cache) releaseOp(o *op) {
 	if o.closed != nil {
-		c.store.release(o.closed.st)
+		c.store.release(o.closed.statement)
 	}
 	if o.was != nil {
 		o.was.st.closing--

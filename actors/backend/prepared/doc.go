@@ -2,11 +2,11 @@
 // client has (Names), which statements a server connection has (Cache), and the texts both refer to (Store). It is pure.
 //
 // What a text means is settled when a server parses it, and anybody may change the database at any time. So a client's Parse
-// goes to a server (but see reuse.go), and its Bind only to a statement that (Cache.serves)
+// goes to a server (but see autoprepare.go), and its Bind only to a statement that (Cache.serves)
 //
 //   - was parsed no earlier than the client's own Parse,
 //   - has the parameter types that this Parse resolved, and the same columns,
-//   - was parsed under the Reading that the connection has now.
+//   - was parsed under the ParseContext that the connection has now.
 //
 // Where the connection has none, the text is parsed again, with those types. Its name on the server stands for that text for as
 // long as the process lives: even if the accounting is wrong, a server that runs a statement under such a name runs the right one.

@@ -32,7 +32,7 @@ func TestReplacedTextsOfABatchCount(t *testing.T) {
 		var used smallBudget
 		n, s := clientOnServer(&used)
 		for range 200 {
-			n.ParseUnnamed(&s.cache, textOfSize(size), sqltext.Facts{})
+			n.NoteUnnamedParse(&s.cache, textOfSize(size), sqltext.Facts{})
 		}
 		held := 0
 		for _, o := range s.cache.open() {
@@ -63,13 +63,13 @@ func TestOversizedTextGoesWithItsLastOwner(t *testing.T) {
 	} {
 		n, s := clientOnServer(new(budget))
 		s.take(t, n.Parse(nil, &s.cache, request.Parse{Name: name, Text: text}, "", 4), false)
-		s.conversation.Sent(wire.MsgExecute)
+		s.conversation.NoteSent(wire.MsgExecute)
 		s.take(t, n.Close(nil, &s.cache, name), true)
 		if len(n.Text(name)) != len(text) {
 			t.Fatal("a Close that the server has skipped has dropped the text")
 		}
 		end(n, s)
-		if st := s.cache.oldest.st; st.text != "" || st.key != "" || len(s.cache.store.byKey) > 0 {
+		if st := s.cache.oldest.statement; st.text != "" || st.key != "" || len(s.cache.store.byKey) > 0 {
 			t.Errorf("%s: the connection still has the text", how)
 		}
 		s.cache.Drop()

@@ -6,7 +6,7 @@ func (c *Cache) Pack() {
 	c.counts = nil
 	from := c.store
 	c.store = new(Store)
-	c.rehome(func(st *Statement) *Statement {
+	c.replaceStatements(func(st *Statement) *Statement {
 		from.release(st)
 		return c.store.adopt(st)
 	})
@@ -15,7 +15,7 @@ func (c *Cache) Pack() {
 // unpack makes the statements of a cache those of the store.
 func (s *Store) unpack(c *Cache) {
 	c.store = s
-	c.rehome(s.adopt)
+	c.replaceStatements(s.adopt)
 }
 
 // adopt finds or makes the store's own equal of another store's statement, and holds it once more.

@@ -36,7 +36,7 @@ type Names struct {
 
 	// The unnamed statement, as it is if what was sent is not undone. here: the server connection held now has it. pending
 	// ops about it are unanswered, the last of them of batch. Each change has a number, change is the last one's.
-	unnamed
+	unnamedStatement
 	here     bool
 	pending  int
 	batch    uint32
@@ -46,7 +46,7 @@ type Names struct {
 	carried  shape  // of the unnamed statement on the server connection, while checking
 	checking bool   // a message waits to have it compared with what the client was told
 
-	descriptions *descriptions // nil for most clients
+	descriptions *describeHistory // nil for most clients
 
 	// Runs are the facts of the statement that Need has found last.
 	Runs sqltext.Facts
@@ -67,8 +67,8 @@ func (n *Names) Len() int { return len(n.byName) }
 // Drop forgets everything: the client is gone.
 func (n *Names) Drop() {
 	n.Cleared()
-	n.Queried()
-	n.unnamed, n.before, n.gone = unnamed{}, nil, true
+	n.NoteSimpleQuery()
+	n.unnamedStatement, n.before, n.gone = unnamedStatement{}, nil, true
 }
 
 // Cleared notes that all named statements are gone: DEALLOCATE ALL, DISCARD ALL.
@@ -129,9 +129,9 @@ func (n *Names) MayClearLater() { n.clearingPortal = true }
 // Unsure reports whether it is not known what the client's names mean: something sent to c before has not been answered that
 // may change it.
 func (n *Names) Unsure(c *Cache) bool {
-	n.clearing = n.clearing && c.Conversation.IsOpen(wire.MsgQuery)
+	n.clearing = n.clearing && c.Conversation.HasPending(wire.MsgQuery)
 	n.clearingPortal = n.clearingPortal && !c.Conversation.Idle()
-	clearingPortalMayRun := n.clearingPortal && c.Conversation.IsOpen(wire.MsgExecute)
+	clearingPortalMayRun := n.clearingPortal && c.Conversation.HasPending(wire.MsgExecute)
 	return n.clearing || clearingPortalMayRun || c.Unsure()
 }
 
@@ -149,8 +149,8 @@ func (n *Names) Parse(out []byte, c *Cache, p request.Parse, env string, limit i
 		return refuse(out, c, pgerr.TooManyStatements())
 	}
 	o := &owned{name: string(p.Name), st: st, shape: new(shape), holding: n.present(c)}
-	out, e := c.parse(out, o, c.first[st], limit, op{names: n, now: o})
-	o.serial, e.shape = e.serial, o.shape
+	out, e := c.parse(out, o, c.byStatement[st], limit, op{names: n, now: o})
+	o.serial, e.shape = e.parseClock, o.shape
 	n.add(o)
 	return c.describe(out, e.name, e.shape)
 }
@@ -213,7 +213,7 @@ func (n *Names) Text(name []byte) []byte {
 // HasText reports whether the client has a statement of that name whose text is kept.
 func (n *Names) HasText(name []byte) bool {
 	if len(name) == 0 {
-		return n.kept
+		return n.hasText
 	}
 	return n.Has(name)
 }
@@ -226,14 +226,16 @@ func (n *Names) Facts(name []byte) sqltext.Facts {
 	if o := n.find(name); o != nil {
 		return o.st.facts
 	}
-	return sqltext.Unread()
+	return sqltext.UnanalyzedFacts()
 }
 
 // AppendText appends what Known returns, without an allocation of its own.
-func (n *Names) AppendText(dst, name []byte) []byte { return n.AppendBeginning(dst, name, math.MaxInt) }
+func (n *Names) AppendText(dst, name []byte) []byte {
+	return n.AppendTextPrefix(dst, name, math.MaxInt)
+}
 
-// AppendBeginning is AppendText for at most limit bytes.
-func (n *Names) AppendBeginning(dst, name []byte, limit int) []byte {
+// AppendTextPrefix is AppendText for at most limit bytes.
+func (n *Names) AppendTextPrefix(dst, name []byte, limit int) []byte {
 	if len(name) == 0 {
 		text := n.Known(nil)
 		return append(dst, text[:min(len(text), limit)]...)
@@ -266,7 +268,7 @@ func (n *Names) Close(out []byte, c *Cache, name []byte) []byte {
 func (n *Names) Deallocate(out []byte, c *Cache, name []byte) []byte {
 	c.sent(addedParse, op{}) // it takes a block's snapshot, as DEALLOCATE does
 	out = n.close(appendParse(out, "", "SELECT"+emptyText), c, name, deallocation)
-	n.Queried()
+	n.NoteSimpleQuery()
 	c.sent(addedClose, op{}) // a Query drops the unnamed portal
 	out = append(appendMessage(out, wire.MsgClose, 2), wire.ObjectPortal, 0)
 	return wire.AppendSync(out)
@@ -280,7 +282,7 @@ func (n *Names) Deallocating(out []byte, c *Cache, name string) []byte {
 	return appendParse(appendClose(out, name), name, "SELECT"+emptyText)
 }
 
-func (n *Names) close(out []byte, c *Cache, name []byte, message conversation.Message) []byte {
+func (n *Names) close(out []byte, c *Cache, name []byte, message conversation.PendingMessage) []byte {
 	o := op{}
 	if was := n.find(name); was != nil {
 		o = op{names: n, was: was}

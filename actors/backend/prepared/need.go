@@ -17,9 +17,9 @@ type owned struct {
 	shape   *shape // what the client's Parse resolved
 	holding *holding
 	serial  uint64 // of the client's Parse
-	// isShapeSettled says that no earlier description can replace shape any more (descriptions.go).
+	// isShapeSettled says that no earlier description can replace shape any more (matchearlierdescribe.go).
 	isShapeSettled bool
-	// mayBeExposed says that the server may have a copy under this very name (expose.go).
+	// mayBeExposed says that the server may have a copy under this very name (sqlexecutebyname.go).
 	mayBeExposed bool
 }
 
@@ -72,7 +72,7 @@ func (s *Store) Begin(c *Cache, n *Names) {
 		if n.holding != nil { // its last connection was lost
 			n.Released(0)
 		}
-		n.Granted()
+		n.NoteNewBackend()
 	}
 	if c.store != s {
 		s.unpack(c)
@@ -83,14 +83,14 @@ func (s *Store) Begin(c *Cache, n *Names) {
 	c.NoteTransactionsEnded(false) // as far as anybody knows, if the last holder left in the middle of a transaction
 	c.Rested()
 	c.held++
-	c.since, c.reading.Change = s.Clock.Load(), 0
+	c.since, c.reading.ChangeID = s.Clock.Load(), 0
 }
 
 // serves is the rule: it reports whether a Bind of o may go to e, which fits its shape. A server sees what others have committed before
 // its transaction began, and perhaps no more: for other connections' clients e was parsed when its holding began.
-func (c *Cache) serves(e *entry, o *owned) bool {
-	later := e.since >= o.holding.ended || c.id == o.holding.connection && e.serial >= o.serial
-	return later && e.reading == c.readingOf(e.st) && !e.distrusted
+func (c *Cache) serves(e *cacheEntry, o *owned) bool {
+	later := e.leaseStartClock >= o.holding.ended || c.id == o.holding.connection && e.parseClock >= o.serial
+	return later && e.parseContext == c.parseContextFor(e.statement) && !e.mustReparse
 }
 
 // Verdict says whether a message that names a statement may be sent.
@@ -106,15 +106,15 @@ const (
 
 // need appends what makes the server have a statement that serves o. At most limit statements stay beside it. If the text has other
 // columns by now, the client's statement is out of date.
-func (c *Cache) need(out []byte, o *owned, limit int) ([]byte, *entry, Verdict) {
-	c.checkReading()
-	var stale *entry
-	for e := c.first[o.st]; e != nil; e = e.sibling {
+func (c *Cache) need(out []byte, o *owned, limit int) ([]byte, *cacheEntry, Verdict) {
+	c.refreshParseContext()
+	var stale *cacheEntry
+	for e := c.byStatement[o.st]; e != nil; e = e.nextSameText {
 		if !o.fits(e) {
 			continue
 		}
 		if c.serves(e, o) {
-			c.use(e, o)
+			c.recordUse(e, o)
 			return out, e, Ready
 		}
 		stale = e
@@ -141,7 +141,7 @@ func (c *Cache) outOfDate() {
 }
 
 // parse appends a Parse of o in place of the statement replaced, which may be nil. It is the client's own if own has its names.
-func (c *Cache) parse(out []byte, o *owned, replaced *entry, limit int, own op) ([]byte, *entry) {
+func (c *Cache) parse(out []byte, o *owned, replaced *cacheEntry, limit int, own op) ([]byte, *cacheEntry) {
 	out, e := c.addEntry(out, o, replaced, limit, own)
 	return appendParse(out, e.name, o.typedText()), e
 }
@@ -156,8 +156,8 @@ func (o *owned) typedText() string {
 }
 
 // addEntry notes the Parse that parse appends, and appends the Closes that make room for it.
-func (c *Cache) addEntry(out []byte, o *owned, replaced *entry, limit int, own op) ([]byte, *entry) {
-	c.checkReading()
+func (c *Cache) addEntry(out []byte, o *owned, replaced *cacheEntry, limit int, own op) ([]byte, *cacheEntry) {
+	c.refreshParseContext()
 	if replaced != nil {
 		out = c.close(out, replaced)
 	}
@@ -166,11 +166,11 @@ func (c *Cache) addEntry(out []byte, o *owned, replaced *entry, limit int, own o
 		out = c.close(out, c.oldest)
 	}
 	c.counts.Misses++
-	e := cacheline.New(entry{st: o.st, shape: new(shape), reading: c.readingOf(o.st), since: c.since, serial: c.store.Clock.Add(1), held: c.held})
+	e := cacheline.NewPadded(cacheEntry{statement: o.st, shape: new(shape), parseContext: c.parseContextFor(o.st), leaseStartClock: c.since, parseClock: c.store.Clock.Add(1), lastUsedLease: c.held})
 	if replaced != nil {
 		e.name = replaced.name
 	} else {
-		e.name = Prefix + strconv.FormatUint(e.serial, 36)
+		e.name = Prefix + strconv.FormatUint(e.parseClock, 36)
 	}
 	c.add(e)
 	message := addedParse
@@ -182,17 +182,17 @@ func (c *Cache) addEntry(out []byte, o *owned, replaced *entry, limit int, own o
 	return out, e
 }
 
-func (c *Cache) close(out []byte, e *entry) []byte {
+func (c *Cache) close(out []byte, e *cacheEntry) []byte {
 	c.sent(addedClose, op{closed: e})
-	e.st.refs++ // the op's
+	e.statement.refs++ // the op's
 	c.remove(e, c.store)
 	return appendClose(out, e.name)
 }
 
 // isDescribedCopyOf reports whether the server connection has st prepared as e, and has described it. e may be nil.
-func (e *entry) isDescribedCopyOf(st *Statement) bool {
-	if e == nil || !e.present {
+func (e *cacheEntry) isDescribedCopyOf(st *Statement) bool {
+	if e == nil || !e.isCached {
 		return false
 	}
-	return e.st == st && e.shape.state == known
+	return e.statement == st && e.shape.state == known
 }

@@ -9,7 +9,7 @@ import (
 
 // Known is Text for a statement that the client has now; empty for any other.
 func (n *Names) Known(name []byte) []byte {
-	if len(name) == 0 && !n.kept {
+	if len(name) == 0 && !n.hasText {
 		return nil
 	}
 	return n.Text(name)
@@ -19,7 +19,7 @@ func (n *Names) Known(name []byte) []byte {
 func (n *Names) Define(name, text []byte, env string) *pgerr.Error {
 	switch {
 	case len(name) == 0:
-		n.DefineUnnamed(text)
+		n.DefineUnnamedLocally(text)
 		return nil
 	case n.Has(name):
 		return pgerr.DuplicateStatement(string(name))
@@ -42,7 +42,7 @@ func (n *Names) AppendParses(out []byte) []byte {
 		out = appendClose(out, name)
 		out = appendParse(out, name, n.byName[name].st.text)
 	}
-	if n.kept {
+	if n.hasText {
 		out = appendParse(out, "", n.text)
 	}
 	return out
@@ -51,7 +51,7 @@ func (n *Names) AppendParses(out []byte) []byte {
 // Forget is a Close without a server.
 func (n *Names) Forget(name []byte) {
 	if len(name) == 0 {
-		n.Queried()
+		n.NoteSimpleQuery()
 		return
 	}
 	n.remove(string(significant(name)))

@@ -53,7 +53,7 @@ func (s *server) take(t *testing.T, out []byte, fail bool) {
 			s.cache.Described(wire.MsgNoData, nil)
 			answer = wire.MsgNoData
 		case wire.MsgParse:
-			p, ok := request.Message{Type: m.Type, Size: int32(m.Len), Body: m.Body}.Parse()
+			p, ok := request.Message{Type: m.Type, BodySize: int32(m.Len), Body: m.Body}.AsParse()
 			if !ok {
 				t.Fatalf("a malformed Parse: %q", m.Body)
 			}
@@ -74,8 +74,8 @@ func (s *server) take(t *testing.T, out []byte, fail bool) {
 	if fail && !s.cache.Answered(wire.MsgErrorResponse) {
 		t.Fatal("the error is not understood")
 	}
-	s.conversation.Sent(wire.MsgSync)
-	if !s.conversation.Ready(wire.TxIdle) {
+	s.conversation.NoteSent(wire.MsgSync)
+	if !s.conversation.NoteReadyForQuery(wire.TxIdle) {
 		t.Fatal("ReadyForQuery is not understood")
 	}
 }
@@ -110,7 +110,7 @@ func TestStatementsAreTheClients(t *testing.T) {
 		name := fmt.Sprint("s", r.IntN(3))
 		fail := r.IntN(5) == 0
 		if fail { // an Execute that fails, and all behind it is skipped
-			s.conversation.Sent(wire.MsgExecute)
+			s.conversation.NoteSent(wire.MsgExecute)
 		}
 		var out []byte
 		switch _, has := own[name]; {

@@ -41,7 +41,7 @@ func (b *recyclingBudget) check(t *testing.T, n *Names, c *Cache) {
 
 // Recycled memory receives another client's SQL.
 func TestNothingRefersToARecycledText(t *testing.T) {
-	longText := make([]byte, sqltext.MaxRead+1)
+	longText := make([]byte, sqltext.MaxAnalyzedBytes+1)
 	random := rand.New(rand.NewPCG(1, 1))
 	for range 150 {
 		b := &recyclingBudget{random: random, recycled: map[*byte]int{}}
@@ -57,16 +57,16 @@ func TestNothingRefersToARecycledText(t *testing.T) {
 			if random.IntN(4) == 0 {
 				c.failed(random.IntN(4), false)
 			}
-			long.Add(longText)
+			long.AddChunk(longText)
 			long.Finish(nil, c, nil)
 		}
 		steps := []func(){
-			parseLong, parseLong, answer, answer, n.Queried, c.Disown, c.Drop,
-			func() { n.ParseUnnamed(c, textOfSize(1), sqltext.Facts{}) },
-			func() { n.CloseUnnamed(c) },
-			func() { n.Granted(); n.NeedUnnamed(nil, c) },
+			parseLong, parseLong, answer, answer, n.NoteSimpleQuery, c.UndoPendingForClient, c.Drop,
+			func() { n.NoteUnnamedParse(c, textOfSize(1), sqltext.Facts{}) },
+			func() { n.NoteUnnamedClose(c) },
+			func() { n.NoteNewBackend(); n.EnsureUnnamedOnBackend(nil, c) },
 			func() { c.failed(random.IntN(3), random.IntN(2) == 0) },
-			func() { s.conversation.Sent(wire.MsgSync) },
+			func() { s.conversation.NoteSent(wire.MsgSync) },
 		}
 		for range 14 {
 			steps[random.IntN(len(steps))]()

@@ -29,7 +29,7 @@ const (
 )
 
 // fits reports whether the client of o may use e, as far as shapes tell.
-func (o *owned) fits(e *entry) bool {
+func (o *owned) fits(e *cacheEntry) bool {
 	ofClient, onServer := o.shape, e.shape
 	if ofClient == onServer {
 		return true
@@ -37,7 +37,7 @@ func (o *owned) fits(e *entry) bool {
 	if ofClient.state != known || onServer.state != known {
 		return false
 	}
-	columnsFit := ofClient.columns == onServer.columns || o.st.facts.Is(sqltext.Borrows)
+	columnsFit := ofClient.columns == onServer.columns || o.st.facts.Has(sqltext.FetchOrExecute)
 	return ofClient.types == onServer.types && columnsFit
 }
 
@@ -97,8 +97,8 @@ func (c *Cache) Described(typ byte, body []byte) {
 		return
 	}
 	switch o := &open[0]; {
-	case o.told && o.change == o.names.change && o.names.kept:
-		o.names.told(typ, body)
+	case o.told && o.change == o.names.change && o.names.hasText:
+		o.names.onUnnamedDescribed(typ, body)
 	case o.described == nil:
 	case typ == wire.MsgParameterDescription:
 		o.described.types = unique.Make(string(body))

@@ -12,7 +12,7 @@ import (
 )
 
 // Prefix begins the names of statements on servers.
-const Prefix = sqltext.SharedPrefix
+const Prefix = sqltext.SharedStatementPrefix
 
 // nothing is a name that no server has a statement of: a Close of it succeeds and a Bind of it fails.
 const nothing = Prefix + "0"
@@ -62,17 +62,17 @@ type Statement struct {
 	owners  int // of refs: names of clients. It counts against the Budget while there are any
 	closing int // of refs: unanswered Closes, which give the name back if the server skips them
 	facts   sqltext.Facts
-	reach   foundReach
-	choice  choice
-	// lastJobBy is the catalog of the last Names.AnalyseAgain.
-	lastJobBy catalog.Identity
+	reach   cachedSideEffects
+	choice  standbyVerdict
+	// lastJobBy is the catalog of the last Names.ReanalysisJob.
+	lastJobBy catalog.InstanceID
 	// textHash is 0 until Names.TextHash has needed it.
 	textHash uint64
 	// arrivingBytes is the length of a text that is not there yet (LongParse) or any more (dropOversizedText). Such a statement has no key.
 	arrivingBytes int
 }
 
-func (s *Statement) isLong() bool { return len(s.text) > sqltext.MaxRead }
+func (s *Statement) isLong() bool { return len(s.text) > sqltext.MaxAnalyzedBytes }
 
 // size is what the statement counts for in bounds on bytes.
 func (s *Statement) size() int { return len(s.text) + s.arrivingBytes }
@@ -86,7 +86,7 @@ func (s *Statement) cost(name int) int {
 }
 
 // significant is the part of a statement's name that PostgreSQL compares.
-func significant(name []byte) []byte { return request.Significant(name) }
+func significant(name []byte) []byte { return request.TruncateName(name) }
 
 // Store holds the statements of an event loop. Budget, Clock and Seed must be set before the first use.
 type Store struct {
@@ -97,8 +97,8 @@ type Store struct {
 	byKey map[string]*Statement
 	most  int // the largest length that byKey has had
 	key   []byte
-	spare [][]byte             // memory for the unnamed texts of pipelines
-	seen  *[sightings]sighting // from the first ReuseUnnamed on
+	spare [][]byte                     // memory for the unnamed texts of pipelines
+	seen  *[recentTextSlots]recentText // from the first AutoPrepareUnnamed on
 }
 
 // intern finds or makes the statement of a text and holds it once more. env is what its analysis depends on beside the
@@ -119,20 +119,20 @@ func (s *Store) internKey(key []byte, textStart int) *Statement {
 		return st
 	}
 	kept := string(key)
-	st := &Statement{key: kept, text: kept[textStart:], refs: 1, facts: sqltext.ReadPrepared(key[textStart:], nil)}
+	st := &Statement{key: kept, text: kept[textStart:], refs: 1, facts: sqltext.AnalyzePrepared(key[textStart:], nil)}
 	s.add(st)
 	return st
 }
 
 // internAnalysed is internKey for a long text.
-func (s *Store) internAnalysed(found *analysis, textStart int) *Statement {
+func (s *Store) internAnalysed(found *textAnalysis, textStart int) *Statement {
 	st := s.byKey[found.key]
 	if st == nil {
 		st = &Statement{key: found.key, text: found.key[textStart:], facts: found.facts}
 		s.add(st)
 	}
 	st.refs++
-	st.reach = found.reach
+	st.reach = found.sideEffects
 	st.lastJobBy = nil
 	return st
 }

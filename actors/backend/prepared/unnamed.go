@@ -7,45 +7,52 @@ import (
 	"fencepost/internal/wire"
 )
 
-// unnamed is an unnamed statement: there, if exists, and text is it, if kept.
-type unnamed struct {
-	text         []byte
-	exists, kept bool
-	described    bool // to the client: text has the resolved parameter types, and columns is the hash of the columns
-	loose        bool // in an op: nobody else has the memory of text
-	columns      uint64
-	facts        sqltext.Facts
-	// reach is set for a long text that was analysed when it arrived.
-	reach *foundReach
+// unnamedStatement tracks a client's unnamed prepared statement. exists is true if the client has one. text is valid only if hasText is
+// true.
+type unnamedStatement struct {
+	text            []byte
+	exists, hasText bool
+	// described says that the client has had a description. text then has the resolved parameter types, and columnsHash is valid.
+	described   bool
+	ownsText    bool // only in an op: nothing else refers to the memory of text
+	columnsHash uint64
+	facts       sqltext.Facts
+	// sideEffects is set for a long text that was analysed when it arrived.
+	sideEffects *cachedSideEffects
 }
 
-// Granted notes that another server connection is held: its unnamed statement is another client's. n may be nil.
-func (n *Names) Granted() {
+// NoteNewBackend notes that the client holds a new server connection, whose unnamed statement belongs to another client. n may be nil.
+func (n *Names) NoteNewBackend() {
 	if n != nil {
-		n.here, n.checking = false, false
+		n.here = false
+		n.checking = false
 	}
 }
 
-// Queried notes a Query, which drops the unnamed statement.
-func (n *Names) Queried() {
+// NoteSimpleQuery notes a Query, which drops the unnamed statement.
+func (n *Names) NoteSimpleQuery() {
 	n.dropLongText()
-	n.exists, n.kept, n.here = false, false, false
+	n.exists = false
+	n.hasText = false
+	n.here = false
 	if n.pending == 0 && cap(n.text)+cap(n.before) > maxSpareText {
-		n.text, n.before = nil, nil
+		n.text = nil
+		n.before = nil
 	}
 	n.change++
-	n.charge()
+	n.updateUnnamedBudget()
 }
 
-// charge lets go of a long unnamed text that was replaced, and counts the present one.
-func (n *Names) charge() {
+// updateUnnamedBudget frees the SQL text of a replaced unnamed statement if it is long. It charges the current statement's text to the
+// memory Budget if that text is long.
+func (n *Names) updateUnnamedBudget() {
 	if cap(n.before) > maxShortText {
 		n.before = nil
 	}
 	long := 0
 	switch {
 	case cap(n.text) <= maxShortText:
-	case n.kept && !n.gone:
+	case n.hasText && !n.gone:
 		long = cap(n.text)
 	default:
 		n.text = nil
@@ -56,90 +63,100 @@ func (n *Names) charge() {
 	}
 }
 
-// ParseUnnamed notes that a Parse of the unnamed statement is sent to c as it is. text nil: it is too long to be kept.
-func (n *Names) ParseUnnamed(c *Cache, text []byte, facts sqltext.Facts) {
+// NoteUnnamedParse notes that a Parse of the unnamed statement is sent to c unchanged. text is nil if it is too long to be kept.
+func (n *Names) NoteUnnamedParse(c *Cache, text []byte, facts sqltext.Facts) {
 	o := c.beginOp(clientsParse)
-	n.replace(&o.prior, text, facts, true)
-	n.aboutUnnamed(c, o)
+	n.replaceUnnamed(&o.prior, text, facts, true)
+	n.recordUnnamedOp(c, o)
 }
 
-// replace gives the client another unnamed statement. The old one goes to prior. here: the server connection gets it, too.
-func (n *Names) replace(prior *unnamed, text []byte, facts sqltext.Facts, here bool) {
+// replaceUnnamed gives the client a new unnamed statement, and saves the old statement in *prior. The parameter here says that the server
+// connection gets the new statement too.
+func (n *Names) replaceUnnamed(prior *unnamedStatement, text []byte, facts sqltext.Facts, here bool) {
 	n.saveUnnamed(prior)
 	n.facts = facts
-	n.reach = nil
+	n.sideEffects = nil
 	if len(text) > maxShortText && !n.store.Budget.Spares(len(text)-n.charged) {
 		text = nil
 	}
 	n.text = append(n.text[:0], text...)
-	n.exists, n.kept, n.here, n.described, n.checking = true, text != nil, here, false, false
+	n.exists = true
+	n.hasText = text != nil
+	n.here = here
+	n.described = false
+	n.checking = false
 }
 
-// DefineUnnamed is ParseUnnamed without a server. No op may be open.
-func (n *Names) DefineUnnamed(text []byte) { n.define(text, sqltext.Read(text, nil)) }
+// DefineUnnamedLocally is like NoteUnnamedParse, for a Parse that is not sent to any server. It must not be called while a change of a
+// statement (an op) awaits the server's answer.
+func (n *Names) DefineUnnamedLocally(text []byte) { n.defineUnnamed(text, sqltext.Analyze(text, nil)) }
 
-func (n *Names) define(text []byte, facts sqltext.Facts) {
-	n.replace(new(unnamed), text, facts, false)
+func (n *Names) defineUnnamed(text []byte, facts sqltext.Facts) {
+	n.replaceUnnamed(new(unnamedStatement), text, facts, false)
 	n.change++
-	n.charge()
+	n.updateUnnamedBudget()
 }
 
-// saveUnnamed copies the unnamed statement, to go back to. Its memory is the op's until that is answered.
-func (n *Names) saveUnnamed(prior *unnamed) {
-	*prior = n.unnamed
-	prior.loose = n.pending > 0
-	if prior.loose {
-		n.text = n.store.spareText()
+// saveUnnamed copies the unnamed statement to prior, so that a change of it can be undone. The memory of the saved text belongs to that
+// change (the op) until the server has answered it.
+func (n *Names) saveUnnamed(prior *unnamedStatement) {
+	*prior = n.unnamedStatement
+	prior.ownsText = n.pending > 0
+	if prior.ownsText {
+		n.text = n.store.takeSpareBuffer()
 	} else {
 		n.text, n.before = n.before, n.text
 	}
 }
 
-// maxSpareTexts bounds what a Store keeps of them, each up to maxSpareText.
+// maxSpareTexts bounds how many spare buffers for unnamed texts a Store keeps. Each buffer has at most maxSpareText bytes.
 const maxSpareTexts = 1024
 
-func (s *Store) spareText() (text []byte) {
+func (s *Store) takeSpareBuffer() (text []byte) {
 	if n := len(s.spare); n > 0 {
 		text, s.spare[n-1], s.spare = s.spare[n-1], nil, s.spare[:n-1]
 	}
 	return text
 }
 
-// recycle takes the memory of a statement that was replaced for good.
-func (s *Store) recycle(u *unnamed) {
-	if len(u.text) > sqltext.MaxRead { // Names.before never keeps such a text.
+// recycleUnnamedText keeps for reuse the memory of an unnamed statement whose replacement can no longer be undone.
+func (s *Store) recycleUnnamedText(u *unnamedStatement) {
+	if len(u.text) > sqltext.MaxAnalyzedBytes { // Names.before never keeps so long a text.
 		s.Budget.Recycle(u.text)
 		return
 	}
 	hasUsefulSize := cap(u.text) > 0 && cap(u.text) <= maxSpareText
-	if u.loose && hasUsefulSize && len(s.spare) < maxSpareTexts {
+	if u.ownsText && hasUsefulSize && len(s.spare) < maxSpareTexts {
 		s.spare = append(s.spare, u.text[:0])
 	}
 }
 
-// aboutUnnamed makes o the change of the unnamed statement.
-func (n *Names) aboutUnnamed(c *Cache, o *op) {
+// recordUnnamedOp records o as the latest change of the unnamed statement.
+func (n *Names) recordUnnamedOp(c *Cache, o *op) {
 	n.pending++
 	o.follows = n.change
 	n.change++
-	n.batch = c.Conversation.Batch()
-	o.names, o.unnamed, o.change = n, true, n.change
-	n.charge()
+	n.batch = c.Conversation.BatchNumber()
+	o.names = n
+	o.unnamed = true
+	o.change = n.change
+	n.updateUnnamedBudget()
 	if cap(o.prior.text) > maxSpareText {
-		n.chargePrior(o)
+		n.chargeReplacedText(o)
 	}
 }
 
-// chargePrior counts the text that o has replaced, or lets go of it if there is no room. A batch can have any number of such texts, and
-// each is needed only if the server skips o and the client then binds the older statement without parsing it again.
-func (n *Names) chargePrior(o *op) {
+// chargeReplacedText accounts for the SQL text of the unnamed statement that the change o has replaced, because a batch can have any number
+// of such texts. It charges the text to the memory Budget, or frees it if the Budget has no room. The text is needed only if the server
+// skips o, and the client then binds the older statement without parsing it again.
+func (n *Names) chargeReplacedText(o *op) {
 	size, budget := cap(o.prior.text), n.store.Budget
 	isShort := size <= maxShortText
 	var hasRoom bool
 	switch {
-	case !o.prior.loose && isShort: // A client has only one such text, in Names.before.
+	case !o.prior.ownsText && isShort: // A client has only one short replaced text of this kind, in Names.before.
 		return
-	case !o.prior.loose: // Its room is already reserved, because it was the client's present text.
+	case !o.prior.ownsText: // The text's memory is already reserved, because it was the client's current text.
 		hasRoom = true
 	case isShort:
 		hasRoom = budget.Spares(size)
@@ -147,85 +164,90 @@ func (n *Names) chargePrior(o *op) {
 		hasRoom = budget.SparesLong(size)
 	}
 	if !hasRoom {
-		n.store.recycle(&o.prior)
+		n.store.recycleUnnamedText(&o.prior)
 		o.prior.text = nil
-		o.prior.kept = false
+		o.prior.hasText = false
 		return
 	}
 	o.priorBytes = int32(size)
 	budget.Add(size)
 }
 
-// unnamedUndone notes that an op about the unnamed statement has not happened: the previous statement is back, if
-// nothing later has changed it, or is what the next op has replaced. A Parse that failed has dropped what was there before,
-// one that was skipped has not. later are the ops that stay open.
-func (n *Names) unnamedUndone(o *op, failed bool, later []op) {
+// undoUnnamedOp undoes o, a change of the unnamed statement that the server has not carried out. If no later change was made, the previous
+// statement is restored. Otherwise the next change takes over the previous statement, in case it must be undone too. A Parse that failed
+// has dropped the previous statement, but a Parse that was skipped has not. The parameter later holds the changes that stay unanswered.
+func (n *Names) undoUnnamedOp(o *op, failed bool, later []op) {
 	n.pending--
 	if failed {
-		o.prior = unnamed{}
+		o.prior = unnamedStatement{}
 	}
 	if o.change == n.change {
-		n.unnamed, n.here, n.before = o.prior, false, nil // o.prior's text may be what before was
+		n.unnamedStatement, n.here, n.before = o.prior, false, nil // o.prior.text may share its memory with n.before
 		n.change = o.follows
-		n.charge()
+		n.updateUnnamedBudget()
 		return
 	}
 	for i := range later {
 		if l := &later[i]; l.names == n && l.follows == o.change {
-			l.prior, l.follows = o.prior, o.follows
+			l.prior = o.prior
+			l.follows = o.follows
 			l.priorBytes, o.priorBytes = o.priorBytes, l.priorBytes
 			return
 		}
 	}
 }
 
-// UnnamedHere reports whether the server connection has the client's unnamed statement.
-func (n *Names) UnnamedHere() bool { return n.here && !n.checking }
+// BackendHasUnnamed reports whether the server connection has the client's unnamed statement, ready for use. It is false while the
+// statement's result columns on this connection have yet to be compared with those that the client was told.
+func (n *Names) BackendHasUnnamed() bool { return n.here && !n.checking }
 
-// UnnamedUnsure reports whether it is not known if the unnamed statement is the one that was sent.
-func (n *Names) UnnamedUnsure(c *Cache) bool {
-	return n.pending > 0 && n.batch != c.Conversation.Batch()
+// HasEarlierBatchUnnamedChange reports whether a change of the unnamed statement from an earlier batch is still unanswered, so that the server may
+// yet fail or skip it.
+func (n *Names) HasEarlierBatchUnnamedChange(c *Cache) bool {
+	return n.pending > 0 && n.batch != c.Conversation.BatchNumber()
 }
 
-// MayHoldUnnamed reports whether a server connection of which nothing is certain but that it was not given away has the
-// client's own unnamed statement, or none.
-func (n *Names) MayHoldUnnamed() bool { return n.here && n.pending == 0 }
+// BackendUnnamedIsClients reports whether the server connection certainly has either the client's own unnamed statement or none. It is for
+// a connection whose answers can no longer be matched to requests, and relies only on the client having kept that connection.
+func (n *Names) BackendUnnamedIsClients() bool { return n.here && n.pending == 0 }
 
-// CloseUnnamed notes that a Close of the unnamed statement is sent as it is.
-func (n *Names) CloseUnnamed(c *Cache) {
+// NoteUnnamedClose notes that a Close of the unnamed statement is sent unchanged.
+func (n *Names) NoteUnnamedClose(c *Cache) {
 	o := c.beginOp(clientsClose)
 	n.saveUnnamed(&o.prior)
-	n.exists, n.kept, n.here = false, false, false
-	n.aboutUnnamed(c, o)
+	n.exists = false
+	n.hasText = false
+	n.here = false
+	n.recordUnnamedOp(c, o)
 }
 
-// NeedUnnamed appends what must be sent to c before a Bind or Describe of the unnamed statement. Unowned: the client has none that
-// could be given to this server connection.
-func (n *Names) NeedUnnamed(out []byte, c *Cache) ([]byte, Verdict) {
+// EnsureUnnamedOnBackend appends the messages that must be sent to c before a Bind or Describe of the unnamed statement. The verdict is
+// Unowned if the client has no unnamed statement that could be given to this server connection.
+func (n *Names) EnsureUnnamedOnBackend(out []byte, c *Cache) ([]byte, Verdict) {
 	isBeingCompared := n.here && n.checking
 	switch {
 	case isBeingCompared && n.carried.state == asked:
 		return out, Wait
-	case isBeingCompared && n.carried.state == known && n.carried.columns != n.columns:
-		n.Granted()
+	case isBeingCompared && n.carried.state == known && n.carried.columns != n.columnsHash:
+		n.NoteNewBackend()
 		c.sent(addedClose, op{})
 		c.outOfDate()
 		return appendClose(out, ""), Changed
 	case n.here && !(n.checking && n.carried.state == lost):
 		n.checking = false
 		return out, Ready
-	case !n.exists || !n.kept:
+	case !n.exists || !n.hasText:
 		c.sent(addedClose, op{})
 		return appendClose(out, ""), Unowned
 	}
 	n.here = true
 	n.pending++
-	n.batch = c.Conversation.Batch()
+	n.batch = c.Conversation.BatchNumber()
 	c.sent(addedParse, op{names: n, unnamed: true, carried: true})
 	out = appendParse(out, "", n.text)
-	// A client that was told nothing relies on nothing, and plain DML without columns cannot get any.
-	neverHasColumns := n.columns == noColumns && n.facts.Is(sqltext.Plain)
-	n.checking = n.described && !neverHasColumns && !n.facts.Is(sqltext.Borrows)
+	// A client that has had no description relies on none, and plain DML without result columns cannot gain any.
+	neverHasColumns := n.columnsHash == noColumns && n.facts.Has(sqltext.SingleDML)
+	n.checking = n.described && !neverHasColumns && !n.facts.Has(sqltext.FetchOrExecute)
 	if !n.checking {
 		return out, Ready
 	}
@@ -233,27 +255,29 @@ func (n *Names) NeedUnnamed(out []byte, c *Cache) ([]byte, Verdict) {
 	return wire.AppendFlush(c.describe(out, "", &n.carried)), Wait
 }
 
-// DescribeUnnamed reports whether it has noted the client's Describe of the unnamed statement, which is sent as it is. The client
-// writes and reads values as the answer says, also on the next server connection.
-func (n *Names) DescribeUnnamed(c *Cache) bool {
-	if !n.kept || n.described {
+// NoteUnnamedDescribe notes the client's Describe of the unnamed statement, which is sent unchanged. The answer matters because the client
+// encodes and decodes values by it, even on the next server connection. The method notes nothing and returns false if the text is not kept,
+// or if the client has already had a description.
+func (n *Names) NoteUnnamedDescribe(c *Cache) bool {
+	if !n.hasText || n.described {
 		return false
 	}
 	c.sent(clientsDescribe, op{names: n, told: true, change: n.change})
 	return true
 }
 
-// told notes an answer to that Describe.
-func (n *Names) told(typ byte, body []byte) {
+// onUnnamedDescribed records an answer to the client's Describe of the unnamed statement.
+func (n *Names) onUnnamedDescribed(typ byte, body []byte) {
 	if typ == wire.MsgParameterDescription {
-		n.resolveTypes(body)
+		n.setUnnamedParamTypes(body)
 		return
 	}
-	n.described, n.columns = true, hashColumns(body)
+	n.described = true
+	n.columnsHash = hashColumns(body)
 }
 
-// resolveTypes gives the unnamed statement the types of a ParameterDescription, which lists them as a Parse does.
-func (n *Names) resolveTypes(types []byte) {
+// setUnnamedParamTypes gives the unnamed statement the types of a ParameterDescription, which lists them as a Parse does.
+func (n *Names) setUnnamedParamTypes(types []byte) {
 	n.text = append(n.text[:bytes.IndexByte(n.text, 0)+1], types...)
-	n.charge()
+	n.updateUnnamedBudget()
 }

@@ -10,90 +10,98 @@ import (
 )
 
 const (
-	// Reads gather for one question where the standbys have many, and so many more will come. For shortGathering after the last question they
-	// wait until they are as many as those; for longGathering until they are a sixth, which takes about a sixth of the time that each spends there.
-	minBeside      = 4
-	maxGathered    = 8
-	shortGathering = time.Millisecond
-	gatherShare    = 6
-	longGathering  = 5 * time.Millisecond
-	// peerPatience is how long a read that one standby could serve waits for the first answer of the others, so that they share the load.
-	peerPatience = time.Millisecond
-	// The pauses between the machine's own reads.
-	firstProbe = 10 * time.Millisecond
-	lastProbe  = 100 * time.Millisecond
+	// When the standbys are serving at least minActiveReadsToBatch reads, many more will soon arrive, so new reads are batched for one
+	// query to the primary. Until shortBatchWindow after the last query, a batch waits to become as large as the number of active reads.
+	// Until longBatchWindow, it waits to reach a sixth of the active reads (batchSizeDivisor). That takes about a sixth of the time that a
+	// read spends on a standby. A batch of maxBatchSize does not wait, and neither window is longer than a quarter of the first read's
+	// MaxWait.
+	minActiveReadsToBatch = 4
+	maxBatchSize          = 8
+	shortBatchWindow      = time.Millisecond
+	batchSizeDivisor      = 6
+	longBatchWindow       = 5 * time.Millisecond
+	// otherStandbysWait is how long a read that one standby could serve waits for the first answer of the other standbys, so that they
+	// share the load.
+	otherStandbysWait = time.Millisecond
+	// These bound the pause between two probes, which are reads that the machine creates itself while it fails fast.
+	minProbeInterval = 10 * time.Millisecond
+	maxProbeInterval = 100 * time.Millisecond
 )
 
-// read is one that waits.
-type read struct {
-	waiter  *Waiter // nil: the machine's own
-	wait    time.Duration
-	arrived time.Time
-	// Once it is placed:
-	end, xmax     uint64
-	asked, placed time.Time
+// waitingRead is a read that waits for a standby to catch up.
+type waitingRead struct {
+	waiter    *ReadWaiter // nil for a probe, which the machine creates itself
+	maxWait   time.Duration
+	arrivedAt time.Time
+	// These are set once the primary has reported its position for the read.
+	targetLSN, xmax                 uint64
+	primaryAskedAt, positionKnownAt time.Time
 }
 
-func (r *read) deadline() time.Time { return r.arrived.Add(r.wait) }
+func (r *waitingRead) deadline() time.Time { return r.arrivedAt.Add(r.maxWait) }
 
-// Machine is the barrier of one shard. The zero value lets no read pass before it has a view. Not safe for concurrent use.
+// Machine decides when the reads of one shard may go to a standby. The zero value lets no read go there before it has a view. It is not
+// safe for concurrent use.
 type Machine struct {
 	view     View
-	standbys []standby
+	standbys []standbyState
 
-	unasked, asked, placed []read    // each in the order of arrival
-	expiry                 time.Time // no later than the first of their deadlines; zero: there is none
-	beside                 int       // of the last arrival
+	awaitingQuery, awaitingPosition, awaitingReplay []waitingRead // each in the order of arrival
+	earliestDeadline                                time.Time     // no later than any waiting read's deadline; zero if none waits
+	activeReads                                     int           // ReadWaiter.ActiveReads of the latest read
 
-	asking bool      // the primary
-	sent   time.Time // when it was asked last
-	// position is its last answer on the present connection, with the lowest End that holds all its commits.
-	position role.Position
-	// inserted is the End of that answer as the primary gave it. firstXmax is the Xmax of the first answer on the connection.
-	inserted, firstXmax uint64
+	isAskingPrimary bool      // a query to the primary is under way
+	primaryAskedAt  time.Time // when the primary was last queried
+	// primaryPosition is the primary's last answer on the current connection. Its InsertLSN is lowered to the lowest position that is known
+	// to contain all the same commits.
+	primaryPosition role.PrimaryPosition
+	// primaryInsertLSN is the InsertLSN of the primary's last answer, before any lowering. firstXmax is the Xmax of the first answer on the
+	// connection.
+	primaryInsertLSN, firstXmax uint64
 
-	// missed is when a read first waited in vain, for missedWait, since one passed sooner than that.
-	missed     time.Time
-	missedWait time.Duration
-	// Reads that would wait no longer than hopeless are released at once, for the reason despair.
-	hopeless   time.Duration
-	despair    reads.Reason
-	probing    bool
-	probeAt    time.Time
-	probePause time.Duration
+	// timedOutWait is the longest maxWait after which a read has timed out, and firstTimeoutAt is when that first happened. Both are reset
+	// when a read is released to a standby in less than timedOutWait.
+	firstTimeoutAt time.Time
+	timedOutWait   time.Duration
+	// A read whose MaxWait is at most failFastWait goes to the primary at once, with failFastReason as the reason.
+	failFastWait   time.Duration
+	failFastReason reads.ServedByPrimaryReason
+	probing        bool
+	probeAt        time.Time
+	probePause     time.Duration
 
 	due     time.Time
 	effects []Effect
 }
 
-// Due is when the machine needs a Tick; zero: it needs none.
-func (m *Machine) Due() time.Time { return m.due }
+// NextTick returns when the machine needs its next Tick, or the zero time if it needs none.
+func (m *Machine) NextTick() time.Time { return m.due }
 
-// Step feeds one event to the machine and returns what is to be done, in order. The slice is valid until the next Step.
+// Step feeds one event to the machine, and returns the effects to carry out, in order. The slice is valid until the next Step.
 func (m *Machine) Step(now time.Time, ev *Event) []Effect {
 	m.effects = m.effects[:0]
 	s := m.standby(ev.Host)
 	switch {
 	case ev.Kind == Tick:
-	case ev.Kind == Arrived:
-		m.arrived(now, ev.Waiter)
-	case ev.Kind == Viewed:
-		m.viewed(&ev.View)
-	case ev.Kind == Positioned && m.asking && ev.Host == m.view.Primary:
-		m.positioned(now, ev.Server, ev.Position)
-	case ev.Kind == Replayed && s != nil && !s.asking.IsZero():
-		m.replayed(now, s, ev.Server, ev.Replay)
-	case ev.Kind == Failed && s != nil:
-		*s = standby{host: s.host, next: now.Add(failurePause)}
-	case ev.Kind == Failed && ev.Host == m.view.Primary:
-		m.losePrimary(reads.NoPosition)
-	case ev.Kind != Failed:
-		m.emit(Effect{Kind: Bug, Host: ev.Host})
+	case ev.Kind == ReadArrived:
+		m.onReadArrived(now, ev.Waiter)
+	case ev.Kind == ViewChanged:
+		m.onViewChanged(&ev.View)
+	case ev.Kind == PrimaryAnswered && m.isAskingPrimary && ev.Host == m.view.Primary:
+		m.onPrimaryPosition(now, ev.Proof, ev.Position)
+	case ev.Kind == StandbyAnswered && s != nil && !s.querySentAt.IsZero():
+		m.onStandbyPosition(now, s, ev.Proof, ev.Replay)
+	case ev.Kind == ConnFailed && s != nil:
+		*s = standbyState{host: s.host, nextQueryAt: now.Add(failurePause)}
+	case ev.Kind == ConnFailed && ev.Host == m.view.Primary:
+		m.forgetPrimary(reads.NoWALPosition)
+	case ev.Kind != ConnFailed:
+		m.emit(Effect{Kind: UnexpectedAnswer, Host: ev.Host})
 	}
 	m.due = time.Time{}
-	m.pass(now)
-	m.expire(now)
-	m.probe(now)
+	m.releaseCaughtUp(now)
+	m.expireReads(now)
+	m.probeIfFailingFast(now)
 	m.askStandbys(now, m.askPrimary(now))
 	return m.effects
 }
@@ -107,7 +115,7 @@ func earlier(a, b time.Time) time.Time {
 	return a
 }
 
-func (m *Machine) standby(host string) *standby {
+func (m *Machine) standby(host string) *standbyState {
 	for i := range m.standbys {
 		if host != "" && m.standbys[i].host == host {
 			return &m.standbys[i]
@@ -116,10 +124,10 @@ func (m *Machine) standby(host string) *standby {
 	return nil
 }
 
-func (m *Machine) against() reads.Reason {
+func (m *Machine) whyNoStandby() reads.ServedByPrimaryReason {
 	switch v := &m.view; {
-	case v.Against != 0:
-		return v.Against
+	case v.WhyNoStandby != 0:
+		return v.WhyNoStandby
 	case v.Primary == "" || v.Timeline == 0:
 		return reads.NoPrimary
 	case len(v.Standbys) == 0:
@@ -128,115 +136,123 @@ func (m *Machine) against() reads.Reason {
 	return 0
 }
 
-func (m *Machine) arrived(now time.Time, w *Waiter) {
-	r := read{waiter: w, wait: w.Wait, arrived: now}
-	switch why := m.against(); {
+func (m *Machine) onReadArrived(now time.Time, w *ReadWaiter) {
+	r := waitingRead{waiter: w, maxWait: w.MaxWait, arrivedAt: now}
+	switch why := m.whyNoStandby(); {
 	case why != 0:
 		m.release(&r, why)
-	case w.Wait <= m.hopeless:
-		m.release(&r, cmp.Or(m.despair, reads.Behind))
+	case w.MaxWait <= m.failFastWait:
+		m.release(&r, cmp.Or(m.failFastReason, reads.StandbysBehind))
 	default:
-		m.beside = w.Beside
-		m.add(r)
+		m.activeReads = w.ActiveReads
+		m.enqueue(r)
 	}
 }
 
-func (m *Machine) add(r read) {
-	m.unasked, m.expiry = append(m.unasked, r), earlier(m.expiry, r.deadline())
+func (m *Machine) enqueue(r waitingRead) {
+	m.awaitingQuery = append(m.awaitingQuery, r)
+	m.earliestDeadline = earlier(m.earliestDeadline, r.deadline())
 }
 
-func (m *Machine) release(r *read, why reads.Reason) {
+func (m *Machine) release(r *waitingRead, why reads.ServedByPrimaryReason) {
 	if r.waiter == nil {
 		m.probing = false
 	} else {
-		m.emit(Effect{Kind: Release, Waiter: r.waiter, Why: why})
+		m.emit(Effect{Kind: ReleaseRead, Waiter: r.waiter, FallbackReason: why})
 	}
 }
 
-// losePrimary sends all reads to the primary, and forgets what it has said.
-func (m *Machine) losePrimary(why reads.Reason) {
-	m.asking, m.position = false, role.Position{}
+// forgetPrimary sends all waiting reads to the primary, and forgets the primary's last position.
+func (m *Machine) forgetPrimary(why reads.ServedByPrimaryReason) {
+	m.isAskingPrimary = false
+	m.primaryPosition = role.PrimaryPosition{}
 	m.releaseAll(why)
 }
 
-func (m *Machine) releaseAll(why reads.Reason) {
-	for _, list := range [...]*[]read{&m.placed, &m.asked, &m.unasked} {
+func (m *Machine) releaseAll(why reads.ServedByPrimaryReason) {
+	for _, list := range [...]*[]waitingRead{&m.awaitingReplay, &m.awaitingPosition, &m.awaitingQuery} {
 		for i := range *list {
 			m.release(&(*list)[i], why)
 		}
 		*list = slices.Delete(*list, 0, len(*list))
 	}
-	m.expiry = time.Time{}
+	m.earliestDeadline = time.Time{}
 }
 
-func (m *Machine) viewed(v *View) {
+func (m *Machine) onViewChanged(v *View) {
 	if v.Epoch != m.view.Epoch || v.Primary != m.view.Primary || v.Timeline != m.view.Timeline || v.SystemID != m.view.SystemID {
-		m.losePrimary(reads.NoPrimary)
+		m.forgetPrimary(reads.NoPrimary)
 		for _, host := range append([]string{m.view.Primary}, m.view.Standbys...) {
 			if host != "" {
-				m.emit(Effect{Kind: Drop, Host: host})
+				m.emit(Effect{Kind: CloseConn, Host: host})
 			}
 		}
 		*m = Machine{effects: m.effects}
 	}
 	m.view = *v
-	m.standbys = slices.DeleteFunc(m.standbys, func(s standby) bool {
+	m.standbys = slices.DeleteFunc(m.standbys, func(s standbyState) bool {
 		gone := !slices.Contains(v.Standbys, s.host)
 		if gone {
-			m.emit(Effect{Kind: Drop, Host: s.host})
+			m.emit(Effect{Kind: CloseConn, Host: s.host})
 		}
 		return gone
 	})
 	for _, host := range v.Standbys {
 		if m.standby(host) == nil {
-			m.standbys = append(m.standbys, standby{host: host})
+			m.standbys = append(m.standbys, standbyState{host: host})
 		}
 	}
-	if why := m.against(); why != 0 {
+	if why := m.whyNoStandby(); why != 0 {
 		m.releaseAll(why)
 	}
 }
 
-func (m *Machine) foreign(server *role.Proof) bool {
+func (m *Machine) isOtherCluster(server *role.Proof) bool {
 	return m.view.SystemID != 0 && server.SystemID != 0 && server.SystemID != m.view.SystemID
 }
 
-func (m *Machine) positioned(now time.Time, server *role.Proof, p role.Position) {
-	if server.InRecovery || server.Timeline != m.view.Timeline || m.foreign(server) {
-		m.emit(Effect{Kind: Drop, Host: m.view.Primary})
-		m.losePrimary(reads.NoPrimary)
+func (m *Machine) onPrimaryPosition(now time.Time, server *role.Proof, p role.PrimaryPosition) {
+	if server.InRecovery || server.Timeline != m.view.Timeline || m.isOtherCluster(server) {
+		m.emit(Effect{Kind: CloseConn, Host: m.view.Primary})
+		m.forgetPrimary(reads.NoPrimary)
 		return
 	}
 	for i := range m.standbys {
 		s := &m.standbys[i]
-		m.compare(now, s, &p)
-		if len(m.asked) > 0 && s.server != nil {
-			s.tries, s.next = 0, now
+		m.checkForDivergence(now, s, &p)
+		if len(m.awaitingPosition) > 0 && s.proof != nil {
+			s.tries = 0
+			s.nextQueryAt = now
 		}
 	}
-	m.inserted = p.End
-	if m.position.End == 0 {
+	m.primaryInsertLSN = p.InsertLSN
+	if m.primaryPosition.InsertLSN == 0 {
 		m.firstXmax = p.Xmax
 	}
-	if m.position.End != 0 && p.Ended == m.position.Ended { // nothing has been committed since
-		p.End = min(p.End, m.position.End)
+	// If no transaction has ended since the primary's previous answer, the previous position still contains all commits.
+	if m.primaryPosition.InsertLSN != 0 && p.EndedTransactions == m.primaryPosition.EndedTransactions {
+		p.InsertLSN = min(p.InsertLSN, m.primaryPosition.InsertLSN)
 	}
-	if m.asking, m.position = false, p; p.Serializable {
+	m.isAskingPrimary = false
+	m.primaryPosition = p
+	if p.DefaultsToSerializable {
 		m.releaseAll(reads.Serializable)
 	}
-	for _, r := range m.asked {
-		r.end, r.asked, r.placed = p.End, m.sent, now
+	for _, r := range m.awaitingPosition {
+		r.targetLSN = p.InsertLSN
+		r.primaryAskedAt = m.primaryAskedAt
+		r.positionKnownAt = now
 		r.xmax = p.Xmax
-		m.placed = append(m.placed, r)
+		m.awaitingReplay = append(m.awaitingReplay, r)
 	}
-	m.asked = slices.Delete(m.asked, 0, len(m.asked))
+	m.awaitingPosition = slices.Delete(m.awaitingPosition, 0, len(m.awaitingPosition))
 }
 
-func (m *Machine) replayed(now time.Time, s *standby, server *role.Proof, r role.Replay) {
-	if m.foreign(server) {
-		m.emit(Effect{Kind: Drop, Host: s.host})
-		*s = standby{host: s.host, next: now.Add(failurePause)}
+func (m *Machine) onStandbyPosition(now time.Time, s *standbyState, server *role.Proof, r role.StandbyPosition) {
+	if m.isOtherCluster(server) {
+		m.emit(Effect{Kind: CloseConn, Host: s.host})
+		*s = standbyState{host: s.host, nextQueryAt: now.Add(failurePause)}
 		return
 	}
-	s.answered(now, server, r)
+	s.recordAnswer(now, server, r)
 }

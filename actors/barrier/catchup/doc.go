@@ -1,22 +1,25 @@
-// Package catchup decides when a read may go to a standby without missing a commit that was acknowledged before the read arrived. It is
-// Raft's read index on PostgreSQL's WAL, and pure. One machine serves all reads of a shard.
+// Package catchup decides when a read may go to a standby without missing a commit that was acknowledged before the read arrived. It
+// applies Raft's read index to PostgreSQL's WAL. The package is pure, and one Machine serves all reads of a shard.
 //
-//	Arrived --> unasked --(Ask the primary)--> asked --Positioned--> placed --(a standby has reached it)--> Release with a Clearance
-//	               |                             |                     |
-//	               +-----------------------------+---------------------+--(its wait is over; Failed; Viewed)--> Release with a reason
+//	ReadArrived --> awaitingQuery --AskPrimary--> awaitingPosition --PrimaryAnswered--> awaitingReplay --> ReleaseRead
+//	                     |                              |                                    |             with EligibleStandbys
+//	                     +------------------------------+------------------------------------+-----------> ReleaseRead
+//	                                       timeout, ConnFailed or ViewChanged                              with a FallbackReason
 //
-// A read is placed by the answer to a question that was sent after it arrived, so all commits that it must see lie below that position. One
-// question is under way to each server at most, and serves all who wait.
+// A read's target position is the primary's answer to a query that was sent after the read arrived. All commits that the read must see
+// therefore lie below that position. The read leaves awaitingReplay when a standby has reached the position. At most one query is under way
+// to each server, and it serves all waiting reads.
 //
-// The position of a standby counts only if it
+// The position of a standby counts only if the standby
 //
-//   - is in recovery, in the primary's cluster, and shows the primary's timeline,
-//   - has been held against a later answer of the primary, and was not ahead of it,
-//   - has a source of WAL, and shows no position or transaction that the primary has not shown too (history.go),
-//   - was asked on the present connection, a moment ago at most.
+//   - is in recovery, belongs to the primary's cluster, and reports the primary's timeline,
+//   - has been compared with a later answer of the primary, and was not ahead of the primary,
+//   - has a source of WAL, and reports no position or transaction that the primary's last answer does not explain (divergence.go),
+//   - was queried on the current connection, at most maxAnswerAge ago.
 //
-// It says nothing about a server that has been started since: see Clearance.Admits.
+// A position says nothing about a server that has been started since the query: see EligibleStandbys.CheckConnection.
 //
-// When a read that arrived after another had waited in vain does so too, reads are released as they arrive. The machine then places reads of its
-// own, which belong to nobody, until one of them passes in time. Decision 0059 has the reasons.
+// If a read times out, and a read that arrived after that timeout also times out, the machine fails fast: it sends reads to the primary as
+// they arrive, unless their MaxWait is longer. It then creates probes, which are reads without a client, until a standby catches up in time
+// again. Decision 0059 has the reasons.
 package catchup

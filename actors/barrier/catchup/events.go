@@ -7,70 +7,71 @@ import (
 	"fencepost/internal/role"
 )
 
-// View is what the machine needs of the shard's decision.
+// View is the part of the shard's view that the machine needs.
 type View struct {
 	Epoch    uint64
 	Primary  string
 	Timeline uint32 // of the primary
-	SystemID uint64 // 0: not known
+	SystemID uint64 // 0 if not known
 	Standbys []string
-	// Against, if there is such a reason, keeps all reads on the primary.
-	Against reads.Reason
+	// WhyNoStandby keeps all reads on the primary, unless it is 0.
+	WhyNoStandby reads.ServedByPrimaryReason
 }
 
-// Waiter is one read. Its memory is the caller's, who leaves it alone from Arrived to its Release.
-type Waiter struct {
-	Owner any
-	Wait  time.Duration // reads_wait
-	// Beside is about how many reads the standbys have at hand.
-	Beside int
-	// Host is the standby that has the read's transaction, or empty. Until Wait is over, no other standby releases the read.
-	Host string
-	// Clearance is filled in for a Release without a reason.
-	Clearance Clearance
+// ReadWaiter is one waiting read. The caller owns its memory, but must not touch it from the ReadArrived event until the ReleaseRead effect.
+type ReadWaiter struct {
+	Owner   any
+	MaxWait time.Duration // reads_wait
+	// ActiveReads is roughly how many reads the standbys are serving at the moment.
+	ActiveReads int
+	// RequiredHost is the standby on which the read's transaction is open, or empty. While that standby is known to follow the primary, no
+	// other standby releases the read before MaxWait is over.
+	RequiredHost string
+	// Eligible is filled in for a ReleaseRead without a FallbackReason.
+	Eligible EligibleStandbys
 }
 
-// Event is a value, so that a step allocates nothing. Kind says which fields count.
+// Event is an input of the Machine. It is one struct, so that a step allocates nothing. Kind says which fields are valid.
 type Event struct {
 	Kind     EventKind
-	Waiter   *Waiter
+	Waiter   *ReadWaiter
 	View     View
 	Host     string
-	Server   *role.Proof // of the login of the connection that has answered; not changed afterwards
-	Position role.Position
-	Replay   role.Replay
+	Proof    *role.Proof // from the login of the connection that has answered; must not be changed afterwards
+	Position role.PrimaryPosition
+	Replay   role.StandbyPosition
 }
 
-// EventKind is what has happened.
+// EventKind says what has happened, and which fields of an Event are valid.
 type EventKind uint8
 
 // The events.
 const (
-	Tick       EventKind = iota // the time is Due
-	Arrived                     // Waiter
-	Viewed                      // View is the shard's from now on. With another Epoch, no question that is under way will be answered
-	Positioned                  // Host, the primary, has answered: Server, Position
-	Replayed                    // Host, a standby, has answered: Server, Replay
-	Failed                      // there is no connection to Host any more, and no answer will come
+	Tick            EventKind = iota // the time from NextTick has come
+	ReadArrived                      // Waiter is a new read
+	ViewChanged                      // View is the shard's new view. If its Epoch differs, no query under way will be answered
+	PrimaryAnswered                  // Host, the primary, has answered; see Proof and Position
+	StandbyAnswered                  // Host, a standby, has answered; see Proof and Replay
+	ConnFailed                       // the connection to Host is gone, and no answer will come
 )
 
-// Effect is what the caller does.
+// Effect is an action that the caller of Step must carry out.
 type Effect struct {
-	Kind   EffectKind
-	Host   string
-	Waiter *Waiter
-	Why    reads.Reason
+	Kind           EffectKind
+	Host           string
+	Waiter         *ReadWaiter
+	FallbackReason reads.ServedByPrimaryReason
 }
 
-// EffectKind is which of the fields of an Effect count.
+// EffectKind says what the caller must do, and which fields of an Effect are valid.
 type EffectKind uint8
 
 // The effects.
 const (
-	Release    EffectKind = iota + 1 // Waiter goes to the primary for the reason Why, and without one where its Clearance says
-	AskPrimary                       // Host; Positioned or Failed follows
-	AskStandby                       // Host; Replayed or Failed follows
-	Drop                             // the connection to Host leads to a server that is not what the view says. No Failed need follow
-	Forked                           // Host was ahead of the primary, so it has another history; see Machine.Fork
-	Bug                              // an answer to no question
+	ReleaseRead      EffectKind = iota + 1 // send Waiter to the primary if FallbackReason is set, else to ReadWaiter.Eligible
+	AskPrimary                             // query Host; PrimaryAnswered or ConnFailed must follow
+	AskStandby                             // query Host; StandbyAnswered or ConnFailed must follow
+	CloseConn                              // the connection to Host leads to a server that does not match the view; no ConnFailed need follow
+	StandbyDiverged                        // Host was ahead of the primary, so it has another history; see Machine.Divergence
+	UnexpectedAnswer                       // an answer has arrived although no query was under way
 )

@@ -6,39 +6,39 @@ import (
 	"fencepost/internal/wire"
 )
 
-// Messages to the cancel actor (Table).
+// Messages to the Registry.
 type (
-	// Bind makes a frontend known under its cancel key.
-	Bind struct {
+	// Register adds a session to the Registry under its cancel key.
+	Register struct {
 		Key wire.CancelKey
 		PID *actor.PID
 	}
-	// Unbind ends it.
-	Unbind struct {
-		Head Head
-		Pid  *actor.PID
+	// Unregister removes a session from the Registry.
+	Unregister struct {
+		Key ShortKey
+		Pid *actor.PID
 	}
-	// CancelRequest is a client's request; Done is called when it has been dealt with, for whatever reason, from any
-	// goroutine.
+	// CancelRequest is a client's cancel request. Done is called, from any goroutine, when the request has been dealt with, whatever the
+	// outcome. It may be called more than once.
 	CancelRequest struct {
 		Key  wire.CancelKey
 		Done func()
-		// Forwarded: another member passed it on. It is not passed on again.
+		// Forwarded is set if the request came from another member of the fleet. Such a request is not forwarded to a member again.
 		Forwarded bool
 	}
 )
 
-// CancelQuery asks a session to cancel what its client runs. Done is called on the session's loop, at least once, when nothing more will
-// be sent on its behalf.
+// CancelQuery asks a session to cancel the statement that its client is running. The session calls Done on its loop when nothing more will
+// be sent for this cancel. Done must tolerate a second call, because the Registry calls it too when the session ends.
 type CancelQuery struct {
 	Done func()
 	// Failed is called before Done if the server may not have got the cancel. It may be nil.
 	Failed func()
 }
 
-// SignalRequest carries a Signal to the Table, and from there to each session that has its ID. Answer is called at most once, from any
-// goroutine. A session that ends meanwhile may never answer, so the sender needs a time limit.
+// SignalRequest carries a Signal to the Registry, and from there to each session that has the Signal's process ID. Answer is called at most
+// once, from any goroutine. A session that ends meanwhile may never answer, so the sender needs a time limit.
 type SignalRequest struct {
 	Signal
-	Answer func(Result)
+	Answer func(SignalResult)
 }

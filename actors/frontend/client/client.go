@@ -1,5 +1,5 @@
-// Package client has what every part of a session may know: who the client is and where its work goes (Client), what PostgreSQL would
-// keep for it on a connection of its own (State), and what the sessions of one event loop have in common (Place).
+// Package client has the state that all parts of a session may use: who the client is and where its requests go (Client), the state that
+// PostgreSQL would keep for it on a direct connection (SessionState), and what the sessions of one event loop share (LoopState).
 package client
 
 import (
@@ -18,28 +18,28 @@ import (
 	"fencepost/internal/senterrors"
 )
 
-// Client is who a session's client is and where its work goes: all that the parts of a session know of it. It is set during the login. A
-// reload replaces Route and, unless aimed, Target.
+// Client says who a session's client is and where its requests go. The parts of a session see it instead of the Frontend. It is filled in
+// during the login. A reload replaces Route, and also Target unless the client has chosen its own.
 type Client struct {
-	*Place
-	*Who
-	ID     uint64
-	Self   *actor.PID
-	Conn   *eventloop.Conn
-	Route  *shared.Route
-	Stats  *lane.Stats
-	Mode   shared.Mode
-	Target lane.Target
-	aimed  bool // the client chose the target itself
-	// DefaultReads is the setting reads, as the route has it unless the client chose in its startup packet. Reading is the same, unless
-	// the client hasSetReads.
-	Reading, DefaultReads reads.Mode
-	chose, hasSetReads    bool
+	*LoopState
+	*UserDatabase
+	ID           uint64
+	Self         *actor.PID
+	Conn         *eventloop.Conn
+	Route        *shared.Route
+	Stats        *lane.Stats
+	Mode         shared.PoolMode
+	Target       lane.Target
+	hasOwnTarget bool // the client chose the target itself
+	// DefaultReadMode is the route's value of the setting reads, unless the client chose a mode in its startup packet (hasStartupReadMode).
+	// ReadMode is the mode in force. It equals DefaultReadMode unless the client has set a mode since (hasSetReadMode).
+	ReadMode, DefaultReadMode          reads.Mode
+	hasStartupReadMode, hasSetReadMode bool
 }
 
-// TargetOn is the session's target on a route. One that the client chose outlives its database's.
-func (c *Client) TargetOn(r *shared.Route) lane.Target {
-	if c.aimed {
+// EffectiveTarget returns the session's target on route r. A target that the client chose overrides the target of the route.
+func (c *Client) EffectiveTarget(r *shared.Route) lane.Target {
+	if c.hasOwnTarget {
 		return c.Target
 	}
 	return r.Target
@@ -48,29 +48,29 @@ func (c *Client) TargetOn(r *shared.Route) lane.Target {
 // SetRoute makes r the session's route.
 func (c *Client) SetRoute(r *shared.Route) {
 	c.Route = r
-	c.Target = c.TargetOn(r)
-	if !c.chose {
-		c.DefaultReads = r.Reads
+	c.Target = c.EffectiveTarget(r)
+	if !c.hasStartupReadMode {
+		c.DefaultReadMode = r.ReadMode
 	}
-	if !c.hasSetReads {
-		c.Reading = c.DefaultReads
+	if !c.hasSetReadMode {
+		c.ReadMode = c.DefaultReadMode
 	}
 }
 
 // The messages of log_connections and log_disconnections.
 const (
-	LoggedIn = "client logged in"
-	Gone     = "client gone"
+	LogMsgLoggedIn     = "client logged in"
+	LogMsgDisconnected = "client gone"
 )
 
-// About adds the client to a line of the log.
-func (c *Client) About(line *zerolog.Event) *zerolog.Event {
+// AddLogFields adds the client's ID, user and database to a log line.
+func (c *Client) AddLogFields(line *zerolog.Event) *zerolog.Event {
 	return line.Uint64("client", c.ID).Str("user", c.User).Str("database", c.Database)
 }
 
-// Line begins a line of the log about the client and its address.
-func (c *Client) Line() *zerolog.Event {
-	line := c.About(c.Deps.Log.Info())
+// InfoLog starts a log line at level info, with the fields of AddLogFields and the client's address.
+func (c *Client) InfoLog() *zerolog.Event {
+	line := c.AddLogFields(c.Deps.Log.Info())
 	if c.Conn != nil && line.Enabled() {
 		line = line.Bytes("addr", AppendAddr(make([]byte, 0, 64), c.Conn.RemoteAddr()))
 	}
@@ -80,15 +80,15 @@ func (c *Client) Line() *zerolog.Event {
 // LogError logs an error that the client is sent, if log_pooler_errors asks for that.
 func (c *Client) LogError(e *pgerr.Error) {
 	if e != nil && c.Deps.Settings.Load().LogErrors {
-		c.Line().Str("code", e.Code).Str("error", e.Message).Msg("error sent to client")
+		c.InfoLog().Str("code", e.Code).Str("error", e.Message).Msg("error sent to client")
 	}
 }
 
 // NoteError counts an error that the client is sent, for the status page.
-func (c *Client) NoteError(e *pgerr.Error) { c.Deps.Errors.Add(c.Recipient(), e) }
+func (c *Client) NoteError(e *pgerr.Error) { c.Deps.SentErrors.Add(c.ErrorRecipient(), e) }
 
-// Recipient names the client among those that have got errors.
-func (c *Client) Recipient() senterrors.Recipient {
+// ErrorRecipient identifies the client in the counts of errors that were sent to clients.
+func (c *Client) ErrorRecipient() senterrors.Recipient {
 	to := senterrors.Recipient{User: c.User, Database: c.Database}
 	if c.Route != nil {
 		to.Shard = c.Route.Spec.Shard.Name
@@ -97,28 +97,28 @@ func (c *Client) Recipient() senterrors.Recipient {
 	return to
 }
 
-// LogStep follows the life of a session at level debug. It is small enough to be inlined.
-func (c *Client) LogStep(b *backend.Backend, step string) {
-	if c.Deps.Settings.Load().LogSteps {
+// LogDebugStep logs a step in the life of a session at level debug. b may be nil. The function is small enough to be inlined.
+func (c *Client) LogDebugStep(b *backend.Backend, step string) {
+	if c.Deps.Settings.Load().LogDebugSteps {
 		c.writeStep(b, step)
 	}
 }
 
 func (c *Client) writeStep(b *backend.Backend, step string) {
-	line := c.About(c.Deps.Log.Debug())
+	line := c.AddLogFields(c.Deps.Log.Debug())
 	if b != nil {
 		line.Uint64("backend", b.ID()).Str("host", b.Host())
 	}
 	line.Msg(step)
 }
 
-// FlushLimit is how long a session that ends waits for its last message to be taken.
-const FlushLimit = 5 * time.Second
+// CloseFlushTimeout is how long an ending session waits for the client to read its last message.
+const CloseFlushTimeout = 5 * time.Second
 
-// Replicates reports whether the session is a replication client's.
-func (c *Client) Replicates() bool { return c.Route != nil && c.Route.Pool.Replication != nil }
+// IsReplication reports whether the session is a replication client's.
+func (c *Client) IsReplication() bool { return c.Route != nil && c.Route.Pool.Replication != nil }
 
-// AppendAddr appends where a client comes from, for the log: "unix" is the Unix socket.
+// AppendAddr appends a client's address for the log, or "unix" for a client on the Unix socket.
 func AppendAddr(dst []byte, a netip.AddrPort) []byte {
 	if !a.IsValid() {
 		return append(dst, "unix"...)

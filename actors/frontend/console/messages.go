@@ -4,40 +4,40 @@ import "github.com/asynkron/protoactor-go/actor"
 
 // Messages between sessions of the console and the admin actor.
 type (
-	// Command is a console statement, sent by a session. Answered once by Answer with the same Req.
+	// Command is a console statement that a session sends to the admin actor. The reply is an Answer with the same Req.
 	Command struct {
 		Req     uint64
 		From    *actor.PID
 		Text    string
 		User    string
-		Admin   bool // may change things; else only SHOW
-		Step    Step
-		Formats []int16 // of the result, as in Bind
+		IsAdmin bool // if false, the commands for admin users are refused
+		Kind    CommandProtocolMessage
+		Formats []int16 // the format codes of the result, as in Bind
 
 		Application string // the session's application_name
 	}
-	// Login counts a login to the console. Nothing answers it.
-	Login struct{}
-	// Interrupt ends the statement a console session waits for, as a cancel request does; nothing answers it but the
-	// Answer to the Command, which is then an error. A PAUSE that still waits is undone.
-	Interrupt struct{ From *actor.PID }
-	// Answer is the console's answer: protocol messages ready to be sent, without the ReadyForQuery. More says that it is not
-	// all: another Answer follows, and ReadyForQuery only after the one without More.
+	// LoginOccurred tells the admin actor to count a login to the console. There is no reply.
+	LoginOccurred struct{}
+	// CancelCommand cancels the Command that a console session is waiting for. It has no reply of its own. If it interrupts the Command,
+	// the Answer to that Command is an error. A PAUSE that is still waiting is undone.
+	CancelCommand struct{ From *actor.PID }
+	// Answer is the admin actor's reply to a Command. Bytes has protocol messages that are ready to be sent, without the ReadyForQuery. If
+	// HasMore is set, another Answer follows, and the ReadyForQuery is sent only after the last one.
 	Answer struct {
-		Req    uint64
-		Bytes  []byte
-		More   bool
-		Step   Step // of the Command
-		Failed bool
+		Req     uint64
+		Bytes   []byte
+		HasMore bool
+		Kind    CommandProtocolMessage // copied from the Command
+		Failed  bool
 	}
 )
 
-// Step is the message that a Command stands for.
-type Step uint8
+// CommandProtocolMessage is the protocol message that a Command came from, which decides what the Answer contains.
+type CommandProtocolMessage uint8
 
-// The steps.
+// The kinds of commands.
 const (
-	Query    Step = iota // columns and rows
-	Describe             // columns alone; nothing changes
-	Execute              // rows alone
+	Query    CommandProtocolMessage = iota // the answer has the row description and the rows
+	Describe                               // the answer has only the row description, and nothing changes
+	Execute                                // the answer has only the rows
 )

@@ -7,56 +7,60 @@ import (
 	"fencepost/internal/pgerr"
 )
 
-// This file keeps the notifications that come from package channels until the client can take them. They arrive in the server's encoding.
-// If the client has another, the server converts them first.
+// This file queues the notifications that come from package channels until the client can take them. They arrive in the server's encoding.
+// If the client uses another encoding, the server converts them first.
 
 const (
-	// maxUnread is how many bytes of notifications may wait for a client. The server sends all notifications of a transaction at once,
+	// maxUnreadBytes is how many bytes of notifications may wait for a client. The server sends all notifications of a transaction at once,
 	// so they pile up through no fault of the client.
-	maxUnread = 64 << 20
-	// maxMemory is how much memory they may take for all clients together. Beyond it, each inbox that is not empty may have only an equal share.
-	maxMemory = 256 << 20
-	// minUnread may wait for a client whatever its share, until all together have twice maxMemory. A share counts a notification for
-	// many clients in full, so without this a few clients that hold the memory would let an ordinary broadcast end all others.
-	minUnread = 4 << 20
-	// notificationCost is the memory of a notification beside its message, and entryCost that of its place in one inbox.
+	maxUnreadBytes = 64 << 20
+	// maxTotalBytes is how much memory the notifications of all clients may take together. Above this total, each non-empty inbox is
+	// limited to an equal share of maxTotalBytes.
+	maxTotalBytes = 256 << 20
+	// guaranteedUnreadBytes may wait for a client whatever its share, until the total for all clients exceeds twice maxTotalBytes. A
+	// notification for many clients counts in full against each client's share. Without this minimum, an ordinary broadcast would
+	// disconnect all other clients while a few clients hold the memory.
+	guaranteedUnreadBytes = 4 << 20
+	// notificationCost is the memory that a notification takes in addition to its message, in bytes. entryCost is the memory of its entry
+	// in one inbox.
 	notificationCost, entryCost = 48, 40
 	// maxConversions is how many notifications one request converts.
 	maxConversions = 256
-	// deliveryBytes is about how much is written to the client at once.
+	// deliveryBytes is roughly how many bytes are written to the client at once.
 	deliveryBytes = 64 << 10
 )
 
-// inbox has the notifications that wait for the end of a transaction, for their conversion, or for a client that does not read.
+// inbox queues the notifications that wait for the end of a transaction, for conversion to the client's encoding, or for the client to
+// read.
 type inbox struct {
 	queue []*channels.Notification
 	// queuedBytes is the size of the messages in queue.
 	queuedBytes int
-	// ready has the first notifications of queue in the client's encoding.
-	ready []channels.Conversion
-	// conversionID is that of the unanswered request for those that follow, or 0.
+	// deliverable holds the first notifications of queue, converted to the client's encoding.
+	deliverable []channels.Conversion
+	// conversionID identifies the unanswered request to convert the next notifications of queue. It is 0 if there is no such request.
 	conversionID uint64
 	// isClosed says that the session is to end, because too many notifications have waited or one could not be converted.
 	isClosed bool
 }
 
-// notified takes notifications from Channels. Those of channels that the client has left are dropped.
-func (l *Channels) notified(all []*channels.Notification) {
+// enqueueNotifications queues notifications from the Channels actor. It drops those for channels that the client no longer listens to.
+func (l *Subscriptions) enqueueNotifications(all []*channels.Notification) {
 	for _, n := range all {
 		isHandedOver, listens := l.channels[n.Channel]
-		isWanted := listens && (isHandedOver || l.confirmed)
+		isWanted := listens && (isHandedOver || l.listenerSawMarker)
 		if isWanted && !l.isClosed {
 			l.queue = append(l.queue, n)
-			l.count(n, 1)
+			l.accountNotification(n, 1)
 		}
 	}
 }
 
-// count notes that a notification enters the inbox, if step is 1, or leaves it, if step is -1.
-func (l *Channels) count(n *channels.Notification, step int32) {
-	wasEmpty := l.unread() == 0
+// accountNotification updates the memory counters for a notification that enters the inbox (step is 1) or leaves it (step is -1).
+func (l *Subscriptions) accountNotification(n *channels.Notification, step int32) {
+	wasEmpty := l.unreadBytes() == 0
 	l.queuedBytes += int(step) * len(n.Message)
-	l.countInbox(wasEmpty)
+	l.updateNonEmptyInboxCount(wasEmpty)
 	memory := entryCost
 	after := n.Inboxes.Add(step)
 	if before := after - step; before == 0 || after == 0 {
@@ -65,60 +69,62 @@ func (l *Channels) count(n *channels.Notification, step int32) {
 	l.Deps.NotificationBytes.Add(int64(step) * int64(memory))
 }
 
-// setDoubtful counts the memory of doubtful too.
-func (l *Channels) setDoubtful(messages []byte) {
-	l.Deps.NotificationBytes.Add(int64(len(messages) - len(l.doubtful)))
-	wasEmpty := l.unread() == 0
-	l.doubtful = messages
-	l.countInbox(wasEmpty)
+// setPossibleDuplicates replaces the notifications from the client's own server connection that are held back because the shared LISTEN
+// connection may deliver them too. It updates the memory counters.
+func (l *Subscriptions) setPossibleDuplicates(messages []byte) {
+	l.Deps.NotificationBytes.Add(int64(len(messages) - len(l.possibleDuplicates)))
+	wasEmpty := l.unreadBytes() == 0
+	l.possibleDuplicates = messages
+	l.updateNonEmptyInboxCount(wasEmpty)
 }
 
-// unread is the size of all messages that wait.
-func (l *Channels) unread() int { return l.queuedBytes + len(l.doubtful) }
+// unreadBytes returns the size of all notification messages that wait for this client.
+func (l *Subscriptions) unreadBytes() int { return l.queuedBytes + len(l.possibleDuplicates) }
 
-// countInbox keeps the number of inboxes that are not empty.
-func (l *Channels) countInbox(wasEmpty bool) {
-	switch isEmpty := l.unread() == 0; {
+// updateNonEmptyInboxCount updates the process's count of non-empty inboxes after this inbox has changed.
+func (l *Subscriptions) updateNonEmptyInboxCount(wasEmpty bool) {
+	switch isEmpty := l.unreadBytes() == 0; {
 	case wasEmpty && !isEmpty:
-		l.Deps.FilledInboxes.Add(1)
+		l.Deps.NonEmptyInboxes.Add(1)
 	case isEmpty && !wasEmpty:
-		l.Deps.FilledInboxes.Add(-1)
+		l.Deps.NonEmptyInboxes.Add(-1)
 	}
 }
 
 // closeInbox drops all notifications that wait, and those that come later.
-func (l *Channels) closeInbox() {
+func (l *Subscriptions) closeInbox() {
 	for _, n := range l.queue {
-		l.count(n, -1)
+		l.accountNotification(n, -1)
 	}
 	l.inbox = inbox{isClosed: true}
-	l.setDoubtful(nil)
+	l.setPossibleDuplicates(nil)
 }
 
-// Overflow returns an error, once, if too many notifications wait.
-func (l *Channels) Overflow() *pgerr.Error {
-	limit := maxUnread
-	if total := l.Deps.NotificationBytes.Load(); total > maxMemory {
-		share := maxMemory / max(int(l.Deps.FilledInboxes.Load()), 1)
+// CheckInboxOverflow closes the inbox and returns an error if too many notifications are waiting. It returns that error only once.
+func (l *Subscriptions) CheckInboxOverflow() *pgerr.Error {
+	limit := maxUnreadBytes
+	if total := l.Deps.NotificationBytes.Load(); total > maxTotalBytes {
+		share := maxTotalBytes / max(int(l.Deps.NonEmptyInboxes.Load()), 1)
 		roomForMessages := max(share-len(l.queue)*(notificationCost+entryCost), 0)
 		limit = min(limit, roomForMessages)
-		if total <= 2*maxMemory {
-			limit = max(limit, minUnread)
+		if total <= 2*maxTotalBytes {
+			limit = max(limit, guaranteedUnreadBytes)
 		}
 	}
-	if l.unread() <= limit {
+	if l.unreadBytes() <= limit {
 		return nil
 	}
 	l.closeInbox()
-	return pgerr.NotificationsUnread(limit)
+	return pgerr.NotificationBacklogFull(limit)
 }
 
-// MakeReady extends ready up to the first notification that the server must convert, and asks for that conversion.
-func (l *Channels) MakeReady() {
-	for l.conversionID == 0 && len(l.ready) < len(l.queue) {
-		rest := l.queue[len(l.ready):]
+// ConvertQueuedNotifications makes queued notifications ready for delivery, in order. It stops at the first one that a server must convert
+// to the client's encoding, and requests that conversion.
+func (l *Subscriptions) ConvertQueuedNotifications() {
+	for l.conversionID == 0 && len(l.deliverable) < len(l.queue) {
+		rest := l.queue[len(l.deliverable):]
 		if !l.needsConversion() || rest[0].IsASCII() {
-			l.ready = append(l.ready, channels.Conversion{Message: rest[0].Message})
+			l.deliverable = append(l.deliverable, channels.Conversion{Message: rest[0].Message})
 			continue
 		}
 		l.conversionID = l.Deps.NextID()
@@ -132,27 +138,29 @@ func (l *Channels) MakeReady() {
 	}
 }
 
-// converted takes the answer to such a request.
-func (l *Channels) converted(m *channels.Converted) {
-	if m.ID != l.conversionID { // The client has changed its encoding since.
+// onConverted handles the answer to a channels.Convert request.
+func (l *Subscriptions) onConverted(m *channels.Converted) {
+	if m.ID != l.conversionID { // The client has changed its encoding since the request.
 		return
 	}
 	l.conversionID = 0
 	if m.Results != nil {
-		l.ready = append(l.ready, m.Results...)
+		l.deliverable = append(l.deliverable, m.Results...)
 		return
 	}
-	// The connection that listens is gone. Either the client has left its channels, or it is told that it has missed notifications.
-	for _, n := range l.queue[len(l.ready):] {
-		l.count(n, -1)
+	// The shared listening connection is gone. Either the client has unlistened its channels, or it gets an error about missed
+	// notifications.
+	for _, n := range l.queue[len(l.deliverable):] {
+		l.accountNotification(n, -1)
 	}
-	l.queue = slices.Delete(l.queue, len(l.ready), len(l.queue))
+	l.queue = slices.Delete(l.queue, len(l.deliverable), len(l.queue))
 }
 
-// Deliver sends a client that is between transactions what is ready, as fast as it reads. An error ends the session.
-func (l *Channels) Deliver() *pgerr.Error {
-	for len(l.ready) > 0 && l.Conn.Queued() == 0 {
-		out, e := l.takeReady()
+// DeliverNotifications sends the deliverable notifications to the client, as fast as the client reads. The client must be between
+// transactions. An error ends the session.
+func (l *Subscriptions) DeliverNotifications() *pgerr.Error {
+	for len(l.deliverable) > 0 && l.Conn.Queued() == 0 {
+		out, e := l.takeDeliverable()
 		if len(out) > 0 {
 			l.Conn.Write(out)
 		}
@@ -167,23 +175,24 @@ func (l *Channels) Deliver() *pgerr.Error {
 	return nil
 }
 
-// takeReady removes the messages for one write. It stops with an error at a notification that could not be converted, unless the client
-// has left that channel: the server would not have sent it then.
-func (l *Channels) takeReady() (out []byte, e *pgerr.Error) {
+// takeDeliverable removes enough notifications from the inbox for one write, and returns their messages. It stops with an error at a
+// notification that could not be converted. There is no error if the client has unlistened that channel, because PostgreSQL would not have
+// sent the notification then.
+func (l *Subscriptions) takeDeliverable() (out []byte, e *pgerr.Error) {
 	taken := 0
-	for taken < len(l.ready) && len(out) < deliveryBytes && e == nil {
-		original, result := l.queue[taken], l.ready[taken]
+	for taken < len(l.deliverable) && len(out) < deliveryBytes && e == nil {
+		original, result := l.queue[taken], l.deliverable[taken]
 		if result.Err == nil {
 			out = append(out, result.Message...)
 		} else if _, listens := l.channels[original.Channel]; listens {
 			e = result.Err
 		}
-		l.count(original, -1)
+		l.accountNotification(original, -1)
 		taken++
 	}
 	clear(l.queue[:taken])
-	clear(l.ready[:taken])
+	clear(l.deliverable[:taken])
 	l.queue = l.queue[taken:]
-	l.ready = l.ready[taken:]
+	l.deliverable = l.deliverable[taken:]
 	return out, e
 }

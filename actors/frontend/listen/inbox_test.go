@@ -14,13 +14,13 @@ func TestLimitForAllListeners(t *testing.T) {
 	sized := func(mebibytes int) *channels.Notification {
 		return &channels.Notification{Channel: "a", Message: memory[:mebibytes<<20]}
 	}
-	var all []*Channels
+	var all []*Subscriptions
 	notify := func(what string, n *channels.Notification, wantEnd bool) {
 		t.Helper()
-		l := &Channels{Client: &client.Client{Place: &client.Place{Deps: deps}}, channels: map[string]bool{"a": true}}
+		l := &Subscriptions{Client: &client.Client{LoopState: &client.LoopState{Deps: deps}}, channels: map[string]bool{"a": true}}
 		all = append(all, l)
-		l.notified([]*channels.Notification{n})
-		if e := l.Overflow(); (e != nil) != wantEnd {
+		l.enqueueNotifications([]*channels.Notification{n})
+		if e := l.CheckInboxOverflow(); (e != nil) != wantEnd {
 			t.Errorf("%s: %v", what, e)
 		}
 	}
@@ -41,14 +41,14 @@ func TestLimitForAllListeners(t *testing.T) {
 	}
 
 	for _, l := range all {
-		l.setDoubtful(memory[:10])
+		l.setPossibleDuplicates(memory[:10])
 		l.closeInbox()
 		l.closeInbox()
 	}
 	if left := deps.NotificationBytes.Load(); left != 0 {
 		t.Errorf("%d bytes are still counted", left)
 	}
-	if left := deps.FilledInboxes.Load(); left != 0 {
+	if left := deps.NonEmptyInboxes.Load(); left != 0 {
 		t.Errorf("%d inboxes are still counted", left)
 	}
 }
@@ -58,23 +58,23 @@ func TestShortNotificationsCountWithTheirMemory(t *testing.T) {
 		others, count int
 		wantEnd       bool
 	}{
-		{maxMemory, 200_000, false},
-		{maxMemory, 300_000, true},
-		{2 * maxMemory, 100_000, false},
-		{2 * maxMemory, 200_000, true},
+		{maxTotalBytes, 200_000, false},
+		{maxTotalBytes, 300_000, true},
+		{2 * maxTotalBytes, 100_000, false},
+		{2 * maxTotalBytes, 200_000, true},
 	} {
 		deps := &shared.Deps{}
 		deps.NotificationBytes.Store(int64(c.others))
-		var l *Channels
+		var l *Subscriptions
 		short := []*channels.Notification{{Channel: "a", Message: make([]byte, 16)}}
 		for range 16 {
-			l = &Channels{Client: &client.Client{Place: &client.Place{Deps: deps}}, channels: map[string]bool{"a": true}}
-			l.notified(short)
+			l = &Subscriptions{Client: &client.Client{LoopState: &client.LoopState{Deps: deps}}, channels: map[string]bool{"a": true}}
+			l.enqueueNotifications(short)
 		}
 		for range c.count {
-			l.notified(short)
+			l.enqueueNotifications(short)
 		}
-		if e := l.Overflow(); (e != nil) != c.wantEnd {
+		if e := l.CheckInboxOverflow(); (e != nil) != c.wantEnd {
 			t.Errorf("%d beside %d bytes: %v", c.count, c.others, e)
 		}
 	}

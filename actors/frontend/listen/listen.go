@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"fencepost/actors/backend"
+	"fencepost/actors/backend/serversession"
 	"fencepost/actors/channels"
 	"fencepost/actors/frontend/client"
 	"fencepost/actors/frontend/relay"
@@ -16,244 +17,274 @@ import (
 	"fencepost/internal/wire"
 )
 
-// Channels is what a client in transaction or statement mode has of channels, from its first LISTEN on. While it holds a server
-// connection the server carries out its LISTEN and UNLISTEN, and notifies it on that connection. When the transaction is over the
-// channels are handed over to the connection that listens for all clients of the pool (package channels).
-type Channels struct {
-	relay.NoFeature
+// Subscriptions tracks the channels of a client in transaction or statement mode, from its first LISTEN on. While the client holds a server
+// connection, the server runs its LISTEN and UNLISTEN statements, and sends notifications on that connection. When the transaction is over,
+// new channels are handed over to the shared connection that listens for all clients of the pool (package channels).
+type Subscriptions struct {
+	relay.BaseFeature
 	*client.Client
-	// lease is the client's present one, or nil.
+	// lease is the client's current lease, or nil.
 	lease *relay.Lease
 
-	channels map[string]bool // its channels, in the server's encoding; false: they are being handed over
-	lent     bool            // its server connection listens to them all
+	channels            map[string]bool // by name in the server's encoding; false while a channel is being handed over
+	backendListensToAll bool            // the leased connection listens to all of the client's channels
 
-	params                         backend.Params // that the encodings are of
+	params                         serversession.ParamValues // the parameters from which the encodings were read
 	serverEncoding, clientEncoding string
 
-	changed  bool // by a LISTEN, perhaps, since the server was last asked
-	withheld bool // the client lacks the ReadyForQuery of its transaction: from withholdReady to SendReady
-	mayFail  bool // that transaction has only changed channels, so a refusal may take the place of the ReadyForQuery
+	mayHaveNewChannels bool // a LISTEN may have run since the server last listed the channels
+	readyIsWithheld    bool // a ReadyForQuery is being kept from the client (see withholdReadyForQuery)
+	canStillRefuse     bool // the transaction has only changed channels, so an error may replace its withheld ReadyForQuery
 
-	// UNLISTEN in the transaction under way. Names are in the client's encoding, and "" is all channels.
-	said    []string // in what was sent and is not answered
-	carried int      // how many the server has carried out since it was last at rest
-	leaving []string // what takes effect with COMMIT
-	undone  bool     // something failed or was rolled back behind them: they may not take effect
+	// These fields track the UNLISTEN statements of the open transaction. Names are in the client's encoding until applyConvertedNames
+	// converts them, and "" means all channels.
+	sentUnlistens        []string // sent, and not yet answered
+	completedUnlistens   int      // how many the server has run since it last had no request to answer
+	uncommittedUnlistens []string // will take effect at COMMIT
+	unlistensMayBeUndone bool     // an error or a rollback has followed them, so they may not take effect
 
-	// While channels are handed over.
-	id        uint64 // of the request to Channels; 0: there is none yet
-	marked    bool   // the mark has come on the server connection: what comes behind it is not from here
-	confirmed bool   // the mark has come to Channels: what comes behind it is from there
-	// namesToSpell are the earlier channels for whose names in the client's encoding the server is asked.
-	namesToSpell []string
-	// spellings has these channels by those names. It is nil except from the server's answer to the end of the handover.
-	spellings map[string]string
+	// These fields are used during a handover. A marker notification, which both connections receive, is the point where the shared
+	// connection takes over from the client's server connection.
+	handoverID        uint64 // the ID of the channels.Listen request, or 0 if there is none yet
+	backendSawMarker  bool   // the marker has arrived on the client's server connection, whose later notifications are dropped
+	listenerSawMarker bool   // the marker has arrived on the shared connection, whose later notifications are delivered
+	// namesToConvert are the client's earlier channels whose names the server is asked to convert to the client's encoding.
+	namesToConvert []string
+	// convertedNames maps each converted name to the name in the server's encoding. It is non-nil only from the server's answer until the
+	// end of the handover.
+	convertedNames map[string]string
 
-	// doubtful are notifications from the client's server connection that wait for spellings, because Channels may deliver them too.
-	doubtful []byte
+	// possibleDuplicates holds notifications from the client's server connection that the shared connection may deliver too. They wait
+	// until convertedNames can decide that.
+	possibleDuplicates []byte
 
 	inbox
 }
 
-// New is called at a client's first LISTEN, on this lease.
-func New(held *relay.Lease) *Channels {
-	l := &Channels{Client: held.Client, channels: map[string]bool{}, lent: true}
+// New creates a client's Subscriptions at its first LISTEN, and adds them to the features of the client's current lease.
+func New(held *relay.Lease) *Subscriptions {
+	l := &Subscriptions{Client: held.Client, channels: map[string]bool{}, backendListensToAll: true}
 	l.noteEncodings(held.Backend)
-	l.Join(held)
+	l.JoinLease(held)
 	return l
 }
 
-// Join is called at the beginning of each later lease.
-func (l *Channels) Join(held *relay.Lease) {
+// JoinLease adds l to the features of a lease. It is called at the beginning of each lease after the first.
+func (l *Subscriptions) JoinLease(held *relay.Lease) {
 	l.lease = held
-	held.Join(l)
+	held.AddFeature(l)
 }
 
-// End implements Feature.
-func (l *Channels) End() { l.lease = nil }
+// OnLeaseEnd implements relay.Feature.
+func (l *Subscriptions) OnLeaseEnd() { l.lease = nil }
 
 // NoteListen notes that the client's server connection may listen to new channels.
-func (l *Channels) NoteListen() {
-	l.changed = true
-	l.lease.Backend.NoteListening()
+func (l *Subscriptions) NoteListen() {
+	l.mayHaveNewChannels = true
+	l.lease.Backend.Session.NoteListening()
 }
 
-// TakeBack forgets the UNLISTEN statements of a request that goes back into the stash.
-func (l *Channels) TakeBack() { l.said = nil }
+// ForgetUnansweredUnlistens forgets the UNLISTEN statements of a request that goes back into the stash.
+func (l *Subscriptions) ForgetUnansweredUnlistens() { l.sentUnlistens = nil }
 
-// ObjectsToReuse keeps package reuse from leaving a Parse out, because Sends must see what each Bind runs.
-func (*Channels) ObjectsToReuse(*relay.Pass, request.Message) bool { return true }
+// ForbidsAutoPrepare keeps package autoprepare from leaving out a Parse, because BeforeSend must see which statement each Bind runs.
+func (*Subscriptions) ForbidsAutoPrepare(*relay.ChunkForwarder, request.Message) bool { return true }
 
-// Answered implements Feature.
-func (l *Channels) Answered(answers conversation.Answers, seen backend.Seen) conversation.Answers {
+// FilterAnswers notes what the server's answers show about LISTEN and UNLISTEN, and returns the answers that the client gets now. It may
+// hold back the final ReadyForQuery (see withholdReadyForQuery). It implements relay.Feature.
+func (l *Subscriptions) FilterAnswers(answers conversation.Answers, seen backend.AnswerSummary) conversation.Answers {
 	l.noteAnswers(&seen)
-	return l.withholdReady(answers, l.lease.Server.Idle() && seen.Ready > 0)
+	return l.withholdReadyForQuery(answers, l.lease.Server.Idle() && seen.ReadyCount > 0)
 }
 
-// AfterTransaction implements Feature. Fencepost's shared connection takes over new channels, so that the client need not keep its own.
-func (l *Channels) AfterTransaction() *relay.OwnQuery {
+// QueryAfterTransaction implements relay.Feature. It hands new channels over to the shared listening connection, so that the client need
+// not keep its server connection.
+func (l *Subscriptions) QueryAfterTransaction() *relay.InternalQuery {
 	if !l.needsHandover() {
 		return nil
 	}
-	return &relay.OwnQuery{Purpose: relay.ChannelHandover, Messages: l.channelsQueries(), Limit: maxChannelAnswers, Then: l.handOver, IsOver: l.handedOver}
+	return &relay.InternalQuery{
+		Purpose:        relay.ListenHandover,
+		Messages:       l.buildHandoverQueries(),
+		MaxResultBytes: maxChannelAnswers,
+		OnResult:       l.startHandover,
+		IsFinished:     l.tryFinishHandover,
+	}
 }
 
-// maxChannelAnswers bounds the answers about a session's channels, which have two digits for each byte of a name.
-const maxChannelAnswers = 4 * relay.MaxAnswers
+// maxChannelAnswers limits the size of the answers to the handover queries. They have two hexadecimal digits for each byte of a channel
+// name.
+const maxChannelAnswers = 4 * relay.MaxInternalResultBytes
 
-// noteAnswers notes what the server said of channels, before the client hears it.
-func (l *Channels) noteAnswers(seen *backend.Seen) {
+// noteAnswers records what the server's answers show about LISTEN and UNLISTEN, before the client gets them.
+func (l *Subscriptions) noteAnswers(seen *backend.AnswerSummary) {
 	held := l.lease
-	hasUncommittedUnlisten := l.carried > 0 || len(l.leaving) > 0
-	if hasUncommittedUnlisten && (seen.Failed || seen.RolledBack) {
-		l.undone = true
+	hasUncommittedUnlisten := l.completedUnlistens > 0 || len(l.uncommittedUnlistens) > 0
+	if hasUncommittedUnlisten && (seen.HasError || seen.RolledBack) {
+		l.unlistensMayBeUndone = true
 	}
-	switch seen.Channels {
-	case backend.Unlistened:
-		l.carried++
-	case backend.Discarded:
-		l.leaving = []string{""}
+	switch seen.ListenEvent {
+	case backend.RanUnlisten:
+		l.completedUnlistens++
+	case backend.RanDiscardAll:
+		l.uncommittedUnlistens = []string{""}
 	}
-	if seen.Ready > 0 {
+	if seen.ReadyCount > 0 {
 		l.noteEncodings(held.Backend)
-		l.changed = l.changed || l.lent && held.MayUnlisten
+		l.mayHaveNewChannels = l.mayHaveNewChannels || l.backendListensToAll && held.MayUnlisten
 	}
-	if seen.Ready > 0 && held.Server.AtRest() {
+	if seen.ReadyCount > 0 && held.Server.IsBetweenRequests() {
 		held.MayUnlisten = false
-		if l.carried == len(l.said) { // else some were not carried out, and nobody knows which
-			l.leaving = append(l.leaving, l.said...)
+		if l.completedUnlistens == len(l.sentUnlistens) { // Otherwise some have not run, and it is unknown which.
+			l.uncommittedUnlistens = append(l.uncommittedUnlistens, l.sentUnlistens...)
 		}
-		// The command tags do not show which UNLISTEN has survived, but a connection that listens to all the channels does.
-		isUncertain := l.undone || l.carried > 0 && l.carried != len(l.said)
-		if isUncertain && l.lent {
-			l.changed = true
+		// The command tags do not show which UNLISTEN statements have taken effect. A connection that listens to all the channels can be
+		// asked.
+		isUncertain := l.unlistensMayBeUndone || l.completedUnlistens > 0 && l.completedUnlistens != len(l.sentUnlistens)
+		if isUncertain && l.backendListensToAll {
+			l.mayHaveNewChannels = true
 		}
-		l.said, l.carried = nil, 0
+		l.sentUnlistens = nil
+		l.completedUnlistens = 0
 	}
 }
 
-// withholdReady returns an answer without its ReadyForQuery if that ends a transaction that may have added a channel to others.
-// Until the new channel is handed over, its notifications and those of the others come by two connections, in no common order.
-// So the client must not take the LISTEN for finished before. A LISTEN on its own waits too, so that a refusal is its answer.
-func (l *Channels) withholdReady(answers conversation.Answers, ends bool) conversation.Answers {
-	if !ends || !l.changed {
+// withholdReadyForQuery may remove the final ReadyForQuery from the answers, so that the client waits for the handover, in which the shared
+// listening connection takes over its new channels. It does so at the end of a transaction that may have added a channel, in two cases.
+//
+// If the client already has channels, it must not consider the LISTEN finished yet. Until the handover, notifications of the new and the
+// old channels arrive on two connections, in no common order.
+//
+// If the transaction ran only LISTEN and UNLISTEN, a refused handover can then be reported as its error.
+func (l *Subscriptions) withholdReadyForQuery(answers conversation.Answers, ends bool) conversation.Answers {
+	if !ends || !l.mayHaveNewChannels {
 		return answers
 	}
-	l.mayFail = hasOnlyChangedChannels(l.lease)
-	if len(l.channels) == 0 && !l.mayFail {
+	l.canStillRefuse = hasOnlyChangedChannels(l.lease)
+	if len(l.channels) == 0 && !l.canStillRefuse {
 		return answers
 	}
-	l.withheld = true
+	l.readyIsWithheld = true
 	return answers[:len(answers)-1]
 }
 
 // hasOnlyChangedChannels reports whether the last transaction was one request with nothing but LISTEN and UNLISTEN.
 func hasOnlyChangedChannels(held *relay.Lease) bool {
-	sent, isKept := held.Journal.Transaction()
+	sent, isKept := held.Journal.CurrentTransaction()
 	if !isKept {
 		return false
 	}
-	only := held.ReadRequest(sent)
+	only := held.AnalyseRequest(sent)
 	if only.Len != len(sent) || len(only.Statements) != 1 {
 		return false
 	}
 	facts := only.Statements[0].Facts
-	return facts.May(sqltext.Listens) && len(facts.Session.Channels) == int(facts.Statements)
+	return facts.MayAffectSession(sqltext.Listens) && len(facts.Session.ListenCommands) == int(facts.StatementCount)
 }
 
-// SendReady sends the ReadyForQuery that was withheld.
-func (l *Channels) SendReady() {
-	if l != nil && l.withheld {
-		l.withheld = false
-		l.Stats.Sent += uint64(len(relay.ReadyIdle))
-		l.Conn.Write(relay.ReadyIdle)
+// SendWithheldReadyForQuery sends the ReadyForQuery that was withheld.
+func (l *Subscriptions) SendWithheldReadyForQuery() {
+	if l != nil && l.readyIsWithheld {
+		l.readyIsWithheld = false
+		l.Stats.Sent += uint64(len(relay.ReadyForQueryIdle))
+		l.Conn.Write(relay.ReadyForQueryIdle)
 	}
 }
 
-// Sends implements Feature. It looks for UNLISTEN, because the server does not say which channel that was about.
-func (l *Channels) Sends(r *relay.Pass, m request.Message) {
-	held, facts := l.lease, r.Text.Facts
+// BeforeSend implements relay.Feature. It records the channels of UNLISTEN statements, because the server's answer does not name them.
+func (l *Subscriptions) BeforeSend(r *relay.ChunkForwarder, m request.Message) {
+	held, facts := l.lease, r.LastSQL.Facts
 	if len(l.channels) == 0 {
 		return
 	}
-	if !m.IsWhole() || held.Server.Skipping() {
+	if !m.IsComplete() || held.Server.SkipsUntilSync() {
 		return
 	}
-	switch names := held.Session.Names; {
+	switch names := held.Session.PreparedNames; {
 	case m.Type == wire.MsgBind && names != nil:
-		bind, _ := m.Bind()
+		bind, _ := m.AsBind()
 		facts = names.Facts(bind.Statement)
 	case m.Type != wire.MsgQuery:
 		return
 	}
 	if report := facts.Session; report != nil {
-		for _, c := range report.Channels {
+		for _, c := range report.ListenCommands {
 			if c.Unlisten {
-				l.said = append(l.said, c.Name)
+				l.sentUnlistens = append(l.sentUnlistens, c.Channel)
 			}
 		}
 	}
 }
 
-// needsHandover reports whether the transaction that is over may have added channels. If not, it takes back those that the client has left.
-func (l *Channels) needsHandover() bool {
-	if l.undone {
-		l.leaving, l.undone = nil, false
+// needsHandover reports whether the server must list the client's channels after the transaction that has just ended, so that the shared
+// listening connection can take them over. That is the case if the transaction may have added channels, or if only the server can tell
+// which channels it has unlistened.
+//
+// When it returns false, it has applied the transaction's UNLISTEN statements, unless an error or a rollback may have undone them.
+func (l *Subscriptions) needsHandover() bool {
+	if l.unlistensMayBeUndone {
+		l.uncommittedUnlistens = nil
+		l.unlistensMayBeUndone = false
 	}
-	l.changed = l.changed || l.leavesBySpelling()
-	if !l.changed {
-		l.leave(nil)
+	l.mayHaveNewChannels = l.mayHaveNewChannels || l.unlistenNeedsConversion()
+	if !l.mayHaveNewChannels {
+		l.applyUnlistens(nil)
 	}
-	return l.changed
+	return l.mayHaveNewChannels
 }
 
-// handOver asks Channels to listen to what is new in the answers.
-func (l *Channels) handOver(answers []byte) *pgerr.Error {
-	now, err := l.readChannels(answers)
+// startHandover reads the answers to the handover queries. It asks the Channels actor to drop the channels that the client has unlistened,
+// and to listen to the new channels.
+func (l *Subscriptions) startHandover(answers []byte) *pgerr.Error {
+	listed, err := l.parseHandoverAnswers(answers)
 	if refusal, refused := errors.AsType[*pgerr.Error](err); refused && refusal.Code == pgerr.InsufficientPrivilege {
-		return pgerr.NotificationsMissed(err).WithHint(relay.WithGrantHint(refusal, listChannels).Hint)
+		return pgerr.NotificationsMissed(err).WithHint(relay.WithGrantHint(refusal, listChannelsSQL).Hint)
 	}
 	if err != nil {
 		return pgerr.NotificationsMissed(err)
 	}
-	l.applySpellings()
-	if l.lent {
-		l.leaving = []string{""}
+	l.applyConvertedNames()
+	if l.backendListensToAll {
+		l.uncommittedUnlistens = []string{""}
 	}
-	l.leave(now)
+	l.applyUnlistens(listed)
 	m := &channels.Listen{ID: l.Deps.NextID(), From: l.Self, Pool: l.Route.Pool, Spec: l.Route.Spec}
-	for name := range now {
+	for name := range listed {
 		if !l.channels[name] {
 			l.channels[name] = false
 			m.Channels = append(m.Channels, name)
 		}
 	}
-	if len(m.Channels) > 0 { // else all was rolled back, or is listened to already
-		l.id = m.ID
+	if len(m.Channels) > 0 { // Otherwise every LISTEN was rolled back, or its channel was already listened to.
+		l.handoverID = m.ID
 		l.Root.Send(l.Deps.Channels, m)
 	}
 	return nil
 }
 
-// handedOver reports whether no channel is on its way: both connections have passed the mark.
-func (l *Channels) handedOver() bool {
-	if l.marked && l.confirmed {
+// tryFinishHandover completes the move of new channels from the client's server connection to the shared listening connection. It does so
+// once both have received the marker, a notification that fixes the point of the switch. It reports whether no handover is in progress any
+// more.
+func (l *Subscriptions) tryFinishHandover() bool {
+	if l.backendSawMarker && l.listenerSawMarker {
 		for name := range l.channels {
 			l.channels[name] = true
 		}
-		l.id, l.marked, l.confirmed = 0, false, false
+		l.handoverID = 0
+		l.backendSawMarker = false
+		l.listenerSawMarker = false
 	}
-	if l.id == 0 {
-		l.spellings = nil
+	if l.handoverID == 0 {
+		l.convertedNames = nil
 	}
-	return l.id == 0
+	return l.handoverID == 0
 }
 
-// leave takes back the channels that the client has left, but those that it has listened to again since.
-func (l *Channels) leave(again map[string]bool) {
+// applyUnlistens unsubscribes the client from the channels in uncommittedUnlistens. The argument holds the channels that the server
+// connection is known to listen to now, and these are spared. It may be nil.
+func (l *Subscriptions) applyUnlistens(again map[string]bool) {
 	var gone []string
-	for _, name := range l.leaving {
+	for _, name := range l.uncommittedUnlistens {
 		if name != "" {
 			gone = append(gone, name)
 			continue
@@ -262,7 +293,7 @@ func (l *Channels) leave(again map[string]bool) {
 			gone = append(gone, name)
 		}
 	}
-	l.leaving = nil
+	l.uncommittedUnlistens = nil
 	m := &channels.Unlisten{From: l.Self, Pool: l.Route.Pool}
 	for _, name := range gone {
 		if _, ok := l.channels[name]; ok && !again[name] {
@@ -275,70 +306,74 @@ func (l *Channels) leave(again map[string]bool) {
 	}
 }
 
-// Heard takes a message from Channels. An error ends the session.
-func (l *Channels) Heard(m any) *pgerr.Error {
+// HandleChannelsMessage handles a message from the Channels actor. An error ends the session.
+func (l *Subscriptions) HandleChannelsMessage(m any) *pgerr.Error {
 	switch m := m.(type) {
 	case *channels.Listening:
-		l.confirmed = l.confirmed || m.ID == l.id
+		l.listenerSawMarker = l.listenerSawMarker || m.ID == l.handoverID
 	case *channels.Refused:
-		if m.ID == l.id {
-			return l.refusal(m.Err)
+		if m.ID == l.handoverID {
+			return l.handoverError(m.Err)
 		}
 	case *channels.Notified:
-		l.notified(m.Notifications)
+		l.enqueueNotifications(m.Notifications)
 	case *channels.Converted:
-		l.converted(m)
+		l.onConverted(m)
 	case *channels.Missed:
-		if len(l.channels) > 0 { // else it has left them in time
+		if len(l.channels) > 0 { // Otherwise the client has unlistened its channels in time.
 			return m.Err
 		}
 	}
 	return nil
 }
 
-// refusal is the error for a handover that Channels has refused with e.
-func (l *Channels) refusal(e *pgerr.Error) *pgerr.Error {
-	if !l.withheld || !l.mayFail {
+// handoverError returns the error to send to the client when the shared listening connection (the Channels actor) has refused its new
+// channels with e. If the transaction ran only LISTEN and UNLISTEN, and its ReadyForQuery is still withheld, e replaces that ReadyForQuery.
+// Otherwise the error says that the LISTEN has failed after the commit.
+func (l *Subscriptions) handoverError(e *pgerr.Error) *pgerr.Error {
+	if !l.readyIsWithheld || !l.canStillRefuse {
 		return pgerr.ListenFailedAfterCommit(e)
 	}
-	l.withheld = false
+	l.readyIsWithheld = false
 	return e
 }
 
-// NotifiedHere takes a notification that has come on the client's server connection.
-func (l *Channels) NotifiedHere(m []byte) {
+// OnBackendNotification handles a notification that has arrived on the client's own server connection. l may be nil.
+func (l *Subscriptions) OnBackendNotification(m []byte) {
 	channel, payload, _ := wire.Notification(m[wire.HeaderSize:])
 	if l == nil {
 		return
 	}
 	name := string(channel)
 	switch {
-	case name == l.Deps.ChannelMark:
-		l.marked = l.marked || l.id != 0 && string(payload) == strconv.FormatUint(l.id, 10)
-	case l.marked, l.isSharedChannel(name): // It comes from Channels as well.
-	case l.lacksSpellings():
-		l.setDoubtful(append(l.doubtful, m...))
+	case name == l.Deps.MarkerChannel:
+		l.backendSawMarker = l.backendSawMarker || l.handoverID != 0 && string(payload) == strconv.FormatUint(l.handoverID, 10)
+	case l.backendSawMarker, l.isSharedChannel(name): // The shared connection delivers it too.
+	case l.lacksConvertedNames():
+		l.setPossibleDuplicates(append(l.possibleDuplicates, m...))
 	default:
 		l.Conn.Write(m)
 	}
 }
 
-// Close ends what the client has of channels.
-func (l *Channels) Close() {
+// Close drops the client's queued notifications and unsubscribes it from all channels. l may be nil.
+func (l *Subscriptions) Close() {
 	if l != nil {
 		l.closeInbox()
 		l.Root.Send(l.Deps.Channels, &channels.Unlisten{From: l.Self, Pool: l.Route.Pool, All: true})
 	}
 }
 
-// IsOver reports whether the client has neither channels nor notifications that wait.
-func (l *Channels) IsOver() bool {
-	return len(l.channels) == 0 && len(l.queue) == 0 && l.doubtful == nil
+// IsEmpty reports whether the client has no channels and no waiting notifications.
+func (l *Subscriptions) IsEmpty() bool {
+	return len(l.channels) == 0 && len(l.queue) == 0 && l.possibleDuplicates == nil
 }
 
-// DropDoubtful is called between transactions. ranUninspectedCode says that a function may have run LISTEN.
-func (l *Channels) DropDoubtful(ranUninspectedCode bool) {
-	if !l.changed && !ranUninspectedCode {
-		l.setDoubtful(nil) // There is no new channel, so Channels delivers them all.
+// DropDuplicateNotifications discards the notifications from the client's server connection that were held back because the shared
+// listening connection may deliver them too. It keeps them if the client may have a new channel, which the shared connection does not cover
+// yet. It is called between transactions. ranUninspectedCode is true if a function may have run LISTEN.
+func (l *Subscriptions) DropDuplicateNotifications(ranUninspectedCode bool) {
+	if !l.mayHaveNewChannels && !ranUninspectedCode {
+		l.setPossibleDuplicates(nil) // There is no new channel, so the shared connection delivers them all.
 	}
 }

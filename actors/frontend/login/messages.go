@@ -5,7 +5,7 @@ import (
 	"fencepost/internal/pgerr"
 )
 
-// Event is a message that a login sends to its own session, which must give it to heard.
+// Event is a message that a login sends to its own session. The session must pass it to Login.HandleEvent.
 type Event interface{ isLoginEvent() }
 
 type event struct{}
@@ -15,17 +15,18 @@ func (event) isLoginEvent() {}
 type (
 	// loginTimeout says that client_login_timeout is over.
 	loginTimeout struct{ event }
-	// turnedOut says that too many connections are logging in, most of them from this client's address.
-	turnedOut struct{ event }
-	// identified says who a client may be, where that took more than the settings: the secret to prove, nil for nobody.
-	identified struct {
+	// evicted says that this login must end to make room, because too many connections are logging in. It is the oldest login from the
+	// address that has the most. An IPv6 /64 network counts as one address.
+	evicted struct{ event }
+	// userLookupResult is the result of a userLookup. secret is what the client must authenticate against, and is nil for an unknown user.
+	userLookupResult struct {
 		event
-		demand auth.Demand
-		secret *auth.Secret
-		err    *pgerr.Error
+		requirements auth.ClientRequirements
+		secret       *auth.Secret
+		err          *pgerr.Error
 	}
-	// authenticated carries the result of a login step that was too slow for the loop.
-	authenticated struct {
+	// authStepResult carries the result of a login step that was too slow for the loop.
+	authStepResult struct {
 		event
 		out  []byte
 		done bool

@@ -3,7 +3,7 @@ package login
 import (
 	"strings"
 
-	"fencepost/actors/backend"
+	"fencepost/actors/backend/serversession"
 	"fencepost/actors/frontend/client"
 	"fencepost/actors/lane"
 	"fencepost/internal/wire"
@@ -14,22 +14,22 @@ import (
 
 // physical reports whether the client asks for physical replication.
 func (st *Login) physical() bool {
-	return st.replicates && st.Admit.Startup.Replication != "database"
+	return st.wantsReplication && st.Accepted.Startup.Replication != "database"
 }
 
 // takeReplication moves a replication client's settings into its server's startup packet; nil for other clients. They go as
 // options: as parameters of their own, "user" and "database" would change the login.
 func (st *Login) takeReplication() *lane.Replication {
-	if !st.replicates {
+	if !st.wantsReplication {
 		return nil
 	}
-	params := map[string]string{"replication": st.Admit.Startup.Replication}
+	params := map[string]string{"replication": st.Accepted.Startup.Replication}
 	if st.Application != "" {
-		params[client.ApplicationName] = st.Application
+		params[client.ApplicationNameParam] = st.Application
 	}
 	var options []byte
 	var later []wire.Param
-	for _, w := range st.wishes {
+	for _, w := range st.startupSettings {
 		// At the login it would hide the server's own value from the identity query, whose answer is evidence.
 		if !st.physical() && strings.EqualFold(strings.ReplaceAll(w.Name, "-", "_"), "default_transaction_read_only") {
 			later = append(later, w)
@@ -39,11 +39,11 @@ func (st *Login) takeReplication() *lane.Replication {
 		for _, c := range []byte(w.Name + "=" + w.Value) {
 			options = append(options, '\\', c)
 		}
-		if i := backend.BaseNames.Index(w.Name); i >= 0 { // a database's value for it would win over an option
-			params[backend.BaseNames[i]] = w.Value
+		if i := serversession.DefaultTrackedParams.Index(w.Name); i >= 0 { // a database's value for it would win over an option
+			params[serversession.DefaultTrackedParams[i]] = w.Value
 		}
 	}
 	params["options"] = string(options)
-	st.wishes, st.Application = later, ""
+	st.startupSettings, st.Application = later, ""
 	return &lane.Replication{Physical: st.physical(), Params: params}
 }

@@ -1,28 +1,28 @@
-// Package phase says where a client's session can stand, and where it can go from there. It is pure.
+// Package phase defines the phases of a client's session, and the transitions between them. It is pure.
 //
 //	Login --> Attaching --> Idle --> Waiting --> Active --> Idle
 //	                                  ^  |  \     ^  |
 //	                       (replay)   |  |   v    |  v
 //	                                  |  |    Asking
 //	                                  |  v
-//	                      Doomed <--> Skipping --> Idle
+//	             TransactionLost <--> Skipping --> Idle
 //
-// next has every transition with its cause. Each phase can end.
+// The table transitions lists every transition with its cause. A session can end in any phase.
 package phase
 
-// Phase is where a session stands.
+// Phase is the state of a client's session.
 type Phase uint8
 
-// The phases. A session holds a server connection in Asking and Active, and in no other.
+// The phases. A session holds a server connection in Asking and Active, and in no other phase.
 const (
-	Login     Phase = iota // the client proves who it is
-	Attaching              // its pool says what the servers report
-	Idle                   // between transactions
-	Waiting                // a checkout is in the lane's queue
-	Asking                 // the server answers a request of our own, which the client does not see
-	Active                 // bytes go straight between the two sockets
-	Skipping               // a request was refused; what follows is dropped up to its end
-	Doomed                 // its transaction was lost with its server connection
+	Login           Phase = iota // the client is authenticating
+	Attaching                    // the session waits for its lane to send the servers' parameters
+	Idle                         // between transactions
+	Waiting                      // a checkout is in the lane's queue, or a local responder has the request
+	Asking                       // the server runs an internal query, which the client does not see
+	Active                       // bytes go straight between the two sockets
+	Skipping                     // a request was refused or has failed, and the rest of its messages are dropped
+	TransactionLost              // the open transaction is gone, or a fatal error waits for the client's next message
 	Ended
 )
 
@@ -30,61 +30,61 @@ var names = [...]string{"login", "attaching", "idle", "waiting", "asking", "acti
 
 func (p Phase) String() string { return names[p] }
 
-// State is the word of SHOW CLIENTS for p.
-func (p Phase) State() string {
+// ShowClientsState returns the state that SHOW CLIENTS shows for p.
+func (p Phase) ShowClientsState() string {
 	return [...]string{"login", "login", "idle", "waiting", "active", "active", "idle", "idle", "ended"}[p]
 }
 
-var next = [Ended][Ended]bool{
+var transitions = [Ended][Ended]bool{
 	Login: {
-		Attaching: true, // it has proved who it is
+		Attaching: true, // the client is authenticated
 	},
 	Attaching: {
-		Idle:    true, // it is greeted
-		Waiting: true, // a server must judge the settings of its startup packet
+		Idle:    true, // the login response is sent
+		Waiting: true, // a server must check the settings of the startup packet
 	},
 	Idle: {
-		Waiting: true, // it sends a request
-		Doomed:  true, // its commit was found on another server, but the state of its session is lost
+		Waiting:         true, // the client sends a request
+		TransactionLost: true, // a lost commit was found on another server, but the session's state is lost
 	},
 	Waiting: {
-		Active:   true, // granted
-		Asking:   true, // granted, and the connection is prepared first
-		Idle:     true, // granted, and another login has had the same settings judged meanwhile; or its BEGIN or ping needs no connection
-		Skipping: true, // refused or cancelled
-		Doomed:   true, // refused, for a block that was to be repeated
+		Active:          true, // the checkout is granted
+		Asking:          true, // the checkout is granted, and the connection must be prepared first
+		Idle:            true, // another login has had the same settings checked meanwhile; or a BEGIN or ping needs no connection
+		Skipping:        true, // the checkout is refused or cancelled
+		TransactionLost: true, // the checkout for the replay of a transaction block is refused
 	},
 	Asking: {
-		Asking:   true, // one request leads to another
-		Active:   true, // answered
-		Idle:     true, // it is greeted, or the connection is lost when the client has nothing at stake
-		Waiting:  true, // the connection is lost before anything of the client's was sent
-		Skipping: true, // cancelled, or a replay is given up
-		Doomed:   true, // the repetition of a block is given up
+		Asking:          true, // one internal query leads to another
+		Active:          true, // the internal query is answered
+		Idle:            true, // the login response is sent; or the connection is lost when the client has nothing at stake
+		Waiting:         true, // the connection is lost before any of the client's request was sent
+		Skipping:        true, // the request is cancelled, or its replay is given up
+		TransactionLost: true, // the replay of a transaction block is given up
 	},
 	Active: {
-		Idle:     true, // the transaction is over or has left its standby, or the connection is lost between two
-		Asking:   true, // the server is at rest, and there is something to find out
-		Waiting:  true, // the connection is lost, and the request is replayed; or the server has skipped it
-		Skipping: true, // … the request fails
-		Doomed:   true, // … the block fails
+		Idle:            true, // the transaction is over or has left its standby; or the connection is lost between transactions
+		Asking:          true, // the server has answered everything, and an internal query is due
+		Waiting:         true, // the connection is lost, and the request is replayed; or the server has skipped it
+		Skipping:        true, // the connection is lost, and the request fails
+		TransactionLost: true, // the connection is lost, and the transaction block fails
 	},
 	Skipping: {
-		Idle:   true, // the refused request is over
-		Doomed: true, // … inside a lost block
+		Idle:            true, // the refused request is over
+		TransactionLost: true, // the refused request is over, inside a lost transaction block
 	},
-	Doomed: {
+	TransactionLost: {
 		Idle:     true, // the client rolls back
-		Skipping: true, // it sends anything else
-		Waiting:  true, // the block is repeated
+		Skipping: true, // the client sends anything else
+		Waiting:  true, // the transaction block is replayed
 	},
 }
 
-// leads is next with a bit for each phase, which is quicker to test.
-var leads = func() (all [16]uint16) {
+// transitionBits is the table transitions with one bit for each target phase, which is quicker to test.
+var transitionBits = func() (all [16]uint16) {
 	for from := range Ended {
 		all[from] = 1 << Ended
-		for to, isAllowed := range next[from] {
+		for to, isAllowed := range transitions[from] {
 			if isAllowed {
 				all[from] |= 1 << to
 			}
@@ -93,5 +93,5 @@ var leads = func() (all [16]uint16) {
 	return all
 }()
 
-// Leads reports whether a session may go from p to another phase.
-func (p Phase) Leads(to Phase) bool { return leads[p%16]>>(to%16)&1 != 0 }
+// CanTransitionTo reports whether a session may go from p to another phase.
+func (p Phase) CanTransitionTo(to Phase) bool { return transitionBits[p%16]>>(to%16)&1 != 0 }

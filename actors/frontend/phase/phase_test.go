@@ -16,9 +16,9 @@ func TestScripts(t *testing.T) {
 			var out strings.Builder
 			if command.Verb == "table" {
 				for p := range Ended + 1 {
-					fmt.Fprintf(&out, "%s (%s):", p, p.State())
+					fmt.Fprintf(&out, "%s (%s):", p, p.ShowClientsState())
 					for to := range Ended + 1 {
-						if p.Leads(to) {
+						if p.CanTransitionTo(to) {
 							fmt.Fprint(&out, " ", to)
 						}
 					}
@@ -28,7 +28,7 @@ func TestScripts(t *testing.T) {
 			}
 			now := Login
 			for name := range strings.SplitSeq(lines, "\n") {
-				if to := Phase(slices.Index(names[:], name)); now.Leads(to) {
+				if to := Phase(slices.Index(names[:], name)); now.CanTransitionTo(to) {
 					now = to
 					fmt.Fprintln(&out, now)
 				} else {

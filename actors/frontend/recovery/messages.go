@@ -1,75 +1,92 @@
 package recovery
 
 import (
-	"fencepost/internal/outcome"
+	"fencepost/internal/commitoutcome"
 	"fencepost/internal/replay"
 )
 
-// Every message has the number of the session's lease that it is about. A session that loses the replacement too gets another lease,
-// and drops the messages about the last one.
+// A message's Lease is the number of the session's lease that the message is about. If a session loses the replacement connection too, it
+// gets another lease, and drops the messages about the previous lease.
 
 // Messages from the session to its Recovery.
 type (
-	// Connected says that the session has a connection with the client's settings. The Recovery begins its plan, or begins it anew.
-	Connected struct{ Lease uint64 }
-	// Answered brings the server's answers to the last Run or Repeat. The receiver owns the slices.
-	Answered struct {
+	// BackendReady says that the session has a connection with the client's settings. The Recovery begins its plan, or begins it anew.
+	BackendReady struct{ Lease uint64 }
+	// ServerAnswered brings the server's answers to the last RunInternalQuery or ReplayRequest. The receiver owns the slices.
+	ServerAnswered struct {
 		Answers []byte
-		// TooLong says that the answers have exceeded MaxAnswers and are not there.
+		// TooLong is true if the answers have exceeded MaxAnswerBytes, and were dropped.
 		TooLong bool
-		// Status is the transaction status after them.
-		Status byte
-		// Digest sums up all results of the open transaction (replay.Journal.Digest).
-		Digest []byte
+		// TxStatus is the transaction status after the answers.
+		TxStatus byte
+		// ResultDigest is a digest of all results of the open transaction (replay.Journal.ResultDigest).
+		ResultDigest []byte
 	}
 )
 
 // Messages from a Recovery to its session.
 type (
-	// Run asks the session to send messages of Fencepost's own. It is answered by Answered, unless the session gives up.
-	Run struct {
+	// RunInternalQuery asks the session to run an internal query. The session answers with ServerAnswered, unless it gives up.
+	RunInternalQuery struct {
 		Lease    uint64
 		Messages []byte
-		// ReadHadNoEffect says that the lost read is by now proved to have changed nothing. The client may be told so if it fails after all.
+		// ReadHadNoEffect is true once the lost read is proved to have changed nothing. If the replay fails after all, the client's error
+		// may say so.
 		ReadHadNoEffect bool
-		// Obstacle says why the outcome of a commit is not known yet, in case the session gives up.
-		Obstacle string
+		// WhyUnresolved says why the outcome of a commit is not known yet, in case the session gives up.
+		WhyUnresolved string
 	}
-	// Repeat asks the session to relay one of the client's earlier requests again, without passing its answer on. It is answered
-	// like Run. The first Repeat also means that all statements of the transaction are proved to only read.
-	Repeat struct {
+	// ReplayRequest asks the session to relay one of the client's earlier requests again, without passing the answer on to the client. The
+	// session answers with ServerAnswered, unless it gives up. The first ReplayRequest also means that all statements of the transaction
+	// are proved to be read-only.
+	ReplayRequest struct {
 		Lease   uint64
 		Request []byte
 	}
 	// Finished is the result, and the last message. The session then stops the Recovery.
 	Finished struct {
 		Lease  uint64
-		Result Result
+		Result Continuation
 		// Reason and Detail say why the Result is Failed.
 		Reason replay.Reason
 		Detail string
-		// Verdict is for the Result Resolved.
-		Verdict outcome.Verdict
-		// Primary is the server on whose findings the Verdict rests, or the zero value if it needed none.
-		Primary outcome.Server
+		// Verdict is valid if Result is CommitResolved.
+		Verdict commitoutcome.Verdict
+		// Primary is the server whose answer to the status query has decided the Verdict. It is the zero value if the Verdict came from
+		// another step, which is the read-only proof or the wait for standbys.
+		Primary commitoutcome.PrimaryRun
 	}
 )
 
-// Result says how the session goes on.
-type Result uint8
+// Command is a message from a Recovery to its session: a RunInternalQuery, a ReplayRequest or a Finished.
+type Command interface{ LeaseNumber() uint64 }
+
+// LeaseNumber implements Command.
+func (m *RunInternalQuery) LeaseNumber() uint64 { return m.Lease }
+
+// LeaseNumber implements Command.
+func (m *ReplayRequest) LeaseNumber() uint64 { return m.Lease }
+
+// LeaseNumber implements Command.
+func (m *Finished) LeaseNumber() uint64 { return m.Lease }
+
+// Continuation says how the session goes on after the recovery from a lost server connection.
+type Continuation uint8
 
 // The results.
 const (
-	// Failed: the client must be told of the loss.
-	Failed Result = iota
+	// Failed: the client must get an error for the lost connection.
+	Failed Continuation = iota
 	// Resend: the lost request is sent again as it is.
 	Resend
-	// OnlyBuiltins: the Names can only mean built-in objects, so the client may be told that its request has had no effect.
+	// OnlyBuiltins: the Plan's BuiltinNames can only mean built-in objects, so the client's error may say that its request has had no
+	// effect.
 	OnlyBuiltins
-	// RunGuarded: the lost read is sent again, inside the READ ONLY transaction that is now open. The session rolls that back afterwards.
-	RunGuarded
-	// Continue: the client's transaction is open again, and its next request is sent.
-	Continue
-	// Resolved: the Verdict is final. It may be that the outcome is unknown.
-	Resolved
+	// ReplayReadOnly: the lost read is sent again, inside the READ ONLY transaction that is now open. The session rolls that transaction
+	// back afterwards.
+	ReplayReadOnly
+	// TransactionRestored: the client's transaction is open again, and its next request is sent.
+	TransactionRestored
+	// CommitResolved: the Verdict is final. It may be that the outcome is unknown.
+	CommitResolved
 )

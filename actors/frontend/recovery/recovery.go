@@ -1,17 +1,18 @@
-// Package recovery is the actor that makes a new server connection fit to take the place of a lost one.
+// Package recovery is the actor that prepares a new server connection to take the place of a lost connection.
 //
 // A session spawns a Recovery as its child when package replay has found that a loss may be hidden from the client. The session waits for
-// another connection as usual, and says when it has one. The Recovery then works through its Plan and answers with Finished:
+// another connection as usual, and sends BackendReady when it has one. The Recovery then works through its Plan and answers with Finished:
 //
-//	a request that runs nothing   Connected -> Finished(Resend)
-//	a read                        Connected -> prove -> BEGIN READ ONLY -> Finished(RunGuarded)
-//	a transaction of reads        Connected -> prove -> repeat each request -> compare the results -> Finished(Continue)
-//	a call of built-in functions  Connected -> look for objects with the same names -> Finished(OnlyBuiltins)
-//	an unanswered commit          Connected -> inquire, perhaps again -> perhaps await the standbys -> Finished(Resolved)
+//	a request that runs nothing   Finished(Resend)
+//	a read                        prove that it only reads -> BEGIN READ ONLY -> Finished(ReplayReadOnly)
+//	a transaction of reads        prove that it only reads -> repeat each request -> compare the results -> Finished(TransactionRestored)
+//	a call of built-in functions  look for other objects with the same names -> Finished(OnlyBuiltins)
+//	an unanswered commit          query its status, perhaps again -> perhaps await the standbys -> Finished(CommitResolved)
+//	a commit without a receipt    prove that it only reads -> Finished(CommitResolved)
 //
-// The connection stays the session's all the time, because only the session knows the client's names for prepared statements. So the
-// Recovery asks the session for each round trip (Run, Repeat). It owns no socket. If it fails, its supervisor stops it, and the session
-// tells the client of the loss (docs/dev/decisions/0071-one-request-one-lease.md).
+// The session keeps the connection all the time, because only the session knows the client's names for prepared statements. So the Recovery
+// asks the session for each round trip (RunInternalQuery, ReplayRequest), and owns no socket. If the Recovery fails, its supervisor stops
+// it, and the session reports the loss to the client (docs/dev/decisions/0071-one-request-one-lease.md).
 package recovery
 
 import (
@@ -20,64 +21,65 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"github.com/rs/zerolog"
 
-	"fencepost/internal/outcome"
+	"fencepost/internal/commitoutcome"
 	"fencepost/internal/replay"
 	"fencepost/internal/wire"
 )
 
-// MaxAnswers bounds the answers to one Run or Repeat. Those of a proof contain parse trees.
-const MaxAnswers = 4 << 20
+// MaxAnswerBytes limits the answers to one RunInternalQuery or ReplayRequest. The answers for a replay.Proof contain parse trees.
+const MaxAnswerBytes = 4 << 20
 
-// Plan says what must happen before the client's request can be sent. At most one of Read, History, Names and Commit is set. With
-// none, the request can be sent as it is.
+// Plan says what must happen after a lost server connection, before the client's request can be sent on a new one. At most one of ReadSQL,
+// History, BuiltinNames and Commit is set. If none is set, the request can be sent as it is.
 type Plan struct {
-	// Read is the text of a lost statement that may be sent again if it only reads. TrustedFunctions count as reading.
-	Read             []byte
+	// ReadSQL is the text of a lost statement that may be sent again if it only reads. Calls of TrustedFunctions count as reads.
+	ReadSQL          []byte
 	TrustedFunctions []string
 	// History is a lost transaction that may be repeated if it has only read, and gives the same results again.
-	History *replay.History
-	// Names are those of replay.Builtins, for a request that is not sent again.
-	Names  []string
-	Commit *Commit
+	History *replay.TransactionHistory
+	// BuiltinNames are the names of a replay.HarmlessBuiltinsTransaction, which are checked for clashes with user-defined objects. The request
+	// is not sent again.
+	BuiltinNames []string
+	Commit       *CommitPlan
 }
 
-// step is what a Recovery waits for the answers to.
+// step identifies the query whose answers a Recovery is waiting for.
 type step uint8
 
 const (
-	proving step = iota + 1
-	guarding
-	repeating
-	checkingNames
-	inquiring
-	endingOrphan
+	provingReadOnly step = iota + 1
+	beginningReadOnly
+	replayingTransaction
+	checkingBuiltinNames
+	queryingCommitStatus
+	terminatingOrphan
 	checkingCatalog
-	confirming
+	checkingReplication
 )
 
-// Recovery is the actor. It may live on any goroutine.
+// Recovery is the actor that works through the Plan for one lost connection. It may run on any goroutine.
 type Recovery struct {
 	session *actor.PID
 	plan    Plan
 	log     zerolog.Logger
 
-	proof    *replay.Proof // nil if the plan needs none
-	lease    uint64        // of the last Connected
-	step     step
-	repeated int // how many requests of the History have been sent again
+	readOnlyProof    *replay.Proof // nil if the plan needs none
+	lease            uint64        // from the last BackendReady
+	step             step
+	replayedRequests int // how many requests of the History have been sent again
 }
 
-// New returns the actor for one loss.
+// New returns the actor that works through the plan for one lost server connection.
 func New(session *actor.PID, plan Plan, log zerolog.Logger) *Recovery {
 	r := &Recovery{session: session, plan: plan, log: log}
 	switch {
-	case plan.Read != nil:
-		r.proof = &replay.Proof{Texts: [][]byte{plan.Read}, Functions: plan.TrustedFunctions}
+	case plan.ReadSQL != nil:
+		r.readOnlyProof = &replay.Proof{Texts: [][]byte{plan.ReadSQL}, Functions: plan.TrustedFunctions}
 	case plan.History != nil:
-		// The client's own BEGIN decides whether the transaction is READ ONLY, so no function is trusted for being on a list.
-		r.proof = &replay.Proof{Texts: plan.History.Reads, Block: true}
+		// The client's own BEGIN decides whether the transaction is READ ONLY, so the list of trusted functions does not apply.
+		r.readOnlyProof = &replay.Proof{Texts: plan.History.SelectsToProve, Block: true}
 	case plan.Commit != nil && plan.Commit.HasOnlyReads:
-		r.proof = &replay.Proof{Texts: plan.Commit.Reads}
+		r.readOnlyProof = &replay.Proof{Texts: plan.Commit.Reads}
 	}
 	return r
 }
@@ -85,109 +87,111 @@ func New(session *actor.PID, plan Plan, log zerolog.Logger) *Recovery {
 // Receive implements actor.Actor.
 func (r *Recovery) Receive(ctx actor.Context) {
 	switch m := ctx.Message().(type) {
-	case *Connected:
-		ctx.Send(r.session, r.connected(m))
-	case *Answered:
-		ctx.Send(r.session, r.answered(m))
+	case *BackendReady:
+		ctx.Send(r.session, r.onBackendReady(m))
+	case *ServerAnswered:
+		ctx.Send(r.session, r.onServerAnswered(m))
 	case *actor.Started, *actor.Stopping, *actor.Stopped:
 	default:
 		r.log.Error().Type("message_type", m).Msg("recovery: unhandled message")
 	}
 }
 
-// connected returns the first message for the session.
-func (r *Recovery) connected(m *Connected) any {
+// onBackendReady returns the first message for the session.
+func (r *Recovery) onBackendReady(m *BackendReady) any {
 	r.lease = m.Lease
-	r.repeated = 0
-	if r.proof != nil {
-		return r.run(proving, r.proof.Start())
+	r.replayedRequests = 0
+	if r.readOnlyProof != nil {
+		return r.run(provingReadOnly, r.readOnlyProof.Start())
 	}
-	if r.plan.Names != nil {
-		return r.run(checkingNames, replay.NamesQuery(r.plan.Names))
+	if r.plan.BuiltinNames != nil {
+		return r.run(checkingBuiltinNames, replay.NameClashQuery(r.plan.BuiltinNames))
 	}
 	if r.plan.Commit != nil {
-		return r.inquire()
+		return r.queryCommitStatus()
 	}
 	return r.finish(Resend)
 }
 
-// answered returns the next message for the session.
-func (r *Recovery) answered(m *Answered) any {
-	isOpen := m.Status == wire.TxOpen
+// onServerAnswered returns the next message for the session.
+func (r *Recovery) onServerAnswered(m *ServerAnswered) any {
+	isOpen := m.TxStatus == wire.TxOpen
 	switch {
-	case r.step == proving:
+	case r.step == provingReadOnly:
 		return r.continueProof(m)
-	case r.step == repeating:
-		return r.continueRepetition(m)
-	case r.step == checkingNames:
-		return r.namesChecked(m)
-	case r.step == inquiring:
-		return r.continueInquiry(m)
-	case r.step == endingOrphan:
-		return r.orphanEnded()
+	case r.step == replayingTransaction:
+		return r.continueTransactionReplay(m)
+	case r.step == checkingBuiltinNames:
+		return r.onBuiltinNamesChecked(m)
+	case r.step == queryingCommitStatus:
+		return r.onCommitStatus(m)
+	case r.step == terminatingOrphan:
+		return r.onOrphanTerminated()
 	case r.step == checkingCatalog:
-		return r.catalogChecked(m)
-	case r.step == confirming:
-		return r.endConfirmation(m)
+		return r.onCatalogChecked(m)
+	case r.step == checkingReplication:
+		return r.onReplicationChecked(m)
 	case isOpen:
-		return r.finish(RunGuarded)
+		return r.finish(ReplayReadOnly)
 	}
 	return r.fail(replay.NoServer, "the server refused "+replay.Guard)
 }
 
-func (r *Recovery) continueProof(m *Answered) any {
+func (r *Recovery) continueProof(m *ServerAnswered) any {
 	if m.TooLong {
 		return r.fail(replay.NotProved, "the analysis is too long")
 	}
-	next, objection := r.proof.Step(m.Answers)
+	next, objection := r.readOnlyProof.Step(m.Answers)
 	switch {
 	case objection != "":
 		return r.fail(replay.NotProved, objection)
 	case next != nil:
-		return r.run(proving, next)
+		return r.run(provingReadOnly, next)
 	case r.plan.History != nil:
-		return r.repeatNext()
+		return r.replayNextRequest()
 	case r.plan.Commit != nil:
-		return r.resolve(outcome.Verdict{Result: outcome.NotCommitted})
+		return r.finishWithVerdict(commitoutcome.Verdict{Result: commitoutcome.NotCommitted})
 	}
-	guard := r.run(guarding, wire.AppendQuery(nil, replay.Guard))
-	guard.ReadHadNoEffect = !r.proof.Trusted // a function that is merely trusted may have had an effect after all
-	return guard
+	begin := r.run(beginningReadOnly, wire.AppendQuery(nil, replay.Guard))
+	begin.ReadHadNoEffect = !r.readOnlyProof.Trusted // A function that is merely trusted may have had an effect after all.
+	return begin
 }
 
-func (r *Recovery) namesChecked(m *Answered) any {
-	if objection := replay.ObjectionToNames(m.Answers); objection != "" {
+func (r *Recovery) onBuiltinNamesChecked(m *ServerAnswered) any {
+	if objection := replay.NameClashReason(m.Answers); objection != "" {
 		return r.fail(replay.NotProved, objection)
 	}
 	return r.finish(OnlyBuiltins)
 }
 
-func (r *Recovery) continueRepetition(m *Answered) any {
+func (r *Recovery) continueTransactionReplay(m *ServerAnswered) any {
 	history := r.plan.History
 	switch {
-	case m.Status != wire.TxOpen:
+	case m.TxStatus != wire.TxOpen:
 		return r.fail(replay.Differs, "")
-	case r.repeated < len(history.Requests):
-		return r.repeatNext()
-	case !bytes.Equal(m.Digest, history.Digest):
+	case r.replayedRequests < len(history.Requests):
+		return r.replayNextRequest()
+	case !bytes.Equal(m.ResultDigest, history.ResultDigest):
 		return r.fail(replay.Differs, "")
 	}
-	return r.finish(Continue)
+	return r.finish(TransactionRestored)
 }
 
-func (r *Recovery) repeatNext() *Repeat {
-	r.step = repeating
-	next := r.plan.History.Requests[r.repeated]
-	r.repeated++
-	return &Repeat{Lease: r.lease, Request: next}
+func (r *Recovery) replayNextRequest() *ReplayRequest {
+	r.step = replayingTransaction
+	next := r.plan.History.Requests[r.replayedRequests]
+	r.replayedRequests++
+	return &ReplayRequest{Lease: r.lease, Request: next}
 }
 
-func (r *Recovery) run(next step, messages []byte) *Run {
+func (r *Recovery) run(next step, messages []byte) *RunInternalQuery {
 	r.step = next
-	return &Run{Lease: r.lease, Messages: messages}
+	return &RunInternalQuery{Lease: r.lease, Messages: messages}
 }
 
-func (r *Recovery) finish(result Result) *Finished { return &Finished{Lease: r.lease, Result: result} }
+func (r *Recovery) finish(result Continuation) *Finished {
+	return &Finished{Lease: r.lease, Result: result}
+}
 
 func (r *Recovery) fail(reason replay.Reason, detail string) *Finished {
 	return &Finished{Lease: r.lease, Result: Failed, Reason: reason, Detail: detail}

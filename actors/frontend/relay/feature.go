@@ -8,72 +8,74 @@ import (
 	"fencepost/internal/sqltext"
 )
 
-// Feature is a part of a session that only some leases need. It takes part from its Join to the end of the lease, and a lease without
-// features pays nothing for them. A feature embeds NoFeature, and defines the methods that it needs.
+// Feature is a part of a session that only some leases need. It is called from Lease.AddFeature until the end of the lease, and a lease
+// without features pays nothing for them. A feature embeds BaseFeature, and defines the methods that it needs.
 type Feature interface {
-	// BeginPass is called before a pass that begins with a message.
-	BeginPass(r *Pass)
-	// Check sees a message before anything is done with it. It may make the message wait, refuse it, or replace it. An error ends the session.
-	// A message that has waited is shown again.
-	Check(r *Pass, m request.Message) *pgerr.Error
-	// Sends sees a message that goes to the server, just before the conversation notes it.
-	Sends(r *Pass, m request.Message)
-	// Answered sees the answers on their way to the client, and returns those that go on. It may change the slice.
-	Answered(answers conversation.Answers, seen backend.Seen) conversation.Answers
-	// BlocksClient reports whether the client's next bytes must wait. atBoundary says that they begin a message.
-	BlocksClient(atBoundary bool) bool
+	// BeginChunk is called before a chunk is forwarded, if the chunk begins at a message boundary.
+	BeginChunk(r *ChunkForwarder)
+	// CheckMessage is called for each message before it is edited or recorded. It may make the message wait, refuse it, or replace it, and
+	// later features are then not asked. An error ends the session. For a message that has waited, CheckMessage is called again.
+	CheckMessage(r *ChunkForwarder, m request.Message) *pgerr.Error
+	// BeforeSend is called for each message that goes to the server, just before the conversation records it.
+	BeforeSend(r *ChunkForwarder, m request.Message)
+	// FilterAnswers is called with the server's answers, and returns the answers that go on to the client. It may change the slice.
+	FilterAnswers(answers conversation.Answers, seen backend.AnswerSummary) conversation.Answers
+	// BlocksClientInput reports whether the client's next bytes must wait. atBoundary says that they begin a message.
+	BlocksClientInput(atBoundary bool) bool
 
-	// AtRest is called whenever the server has answered all of the client's requests, also inside a transaction. If it returns a query,
-	// the session runs that, and calls it again afterwards.
-	AtRest() *OwnQuery
-	// AfterTransaction is the same for the end of a transaction in transaction and statement mode, when the session's state is known.
-	// It may be called several times for one transaction, and a lease may span many. So a feature notes in Answered that its query is
-	// due, and here that it has run. Lease.QueryAfterAnswer makes such a query.
-	AfterTransaction() *OwnQuery
-	// End is called when the lease ends.
-	End()
+	// QueryWhenAllAnswered is called whenever the server has answered all of the client's requests, even inside a transaction. If it
+	// returns a query, the session runs the query and then calls QueryWhenAllAnswered again.
+	QueryWhenAllAnswered() *InternalQuery
+	// QueryAfterTransaction is like QueryWhenAllAnswered, but is called at the end of a transaction in transaction and statement mode, when
+	// the session's state is known. It may be called several times for one transaction, and a lease may span many transactions. A feature
+	// should therefore record in FilterAnswers that its query is due, and record here that it has run. Lease.NewQueryBetweenRequests builds
+	// a suitable query.
+	QueryAfterTransaction() *InternalQuery
+	// OnLeaseEnd is called when the lease ends.
+	OnLeaseEnd()
 }
 
-// Join puts a feature in force for the rest of the lease.
-func (l *Lease) Join(feature Feature) { l.Features = append(l.Features, feature) }
+// AddFeature activates a feature for the rest of the lease.
+func (l *Lease) AddFeature(feature Feature) { l.Features = append(l.Features, feature) }
 
-// Recruiter is told of the statements that may need a feature which has not joined yet.
-type Recruiter interface {
-	// MayReset is called before the features see a text that may reset a setting of the client's startup packet.
-	MayReset()
-	// MayRespond is called before the features see a text that NeedsResponder.
-	MayRespond()
-	// UsesSequence is called for each statement that may use a sequence.
-	UsesSequence(use SequenceUse)
-	// SendsUnplanned is called for a Query or Bind while Lease.WhyUnplanned is set.
-	SendsUnplanned(m request.Message, facts sqltext.Facts)
+// FeatureActivator is called for statements that may need a Feature which the lease does not have yet, so that it can add the feature. It
+// is also told of reads for which no standby was considered, so that it can count them.
+type FeatureActivator interface {
+	// OnPossibleSettingReset is called before the features see a text that may reset a setting of the client's startup packet.
+	OnPossibleSettingReset()
+	// OnLocalResponderNeeded is called before the features see a text for which MaySignalServerProcess is true.
+	OnLocalResponderNeeded()
+	// OnSequenceUse is called for each statement that may use a sequence.
+	OnSequenceUse(use SequenceUse)
+	// OnStandbyNotConsidered is called for a Query or Bind while Lease.UnroutedReadReason is set.
+	OnStandbyNotConsidered(m request.Message, facts sqltext.Facts)
 }
 
-// NoFeature is a Feature that does nothing.
-type NoFeature struct{}
+// BaseFeature is a Feature that does nothing.
+type BaseFeature struct{}
 
-// BeginPass implements Feature.
-func (NoFeature) BeginPass(*Pass) {}
+// BeginChunk implements Feature.
+func (BaseFeature) BeginChunk(*ChunkForwarder) {}
 
-// Check implements Feature.
-func (NoFeature) Check(*Pass, request.Message) *pgerr.Error { return nil }
+// CheckMessage implements Feature.
+func (BaseFeature) CheckMessage(*ChunkForwarder, request.Message) *pgerr.Error { return nil }
 
-// Sends implements Feature.
-func (NoFeature) Sends(*Pass, request.Message) {}
+// BeforeSend implements Feature.
+func (BaseFeature) BeforeSend(*ChunkForwarder, request.Message) {}
 
-// Answered implements Feature.
-func (NoFeature) Answered(answers conversation.Answers, _ backend.Seen) conversation.Answers {
+// FilterAnswers implements Feature.
+func (BaseFeature) FilterAnswers(answers conversation.Answers, _ backend.AnswerSummary) conversation.Answers {
 	return answers
 }
 
-// BlocksClient implements Feature.
-func (NoFeature) BlocksClient(bool) bool { return false }
+// BlocksClientInput implements Feature.
+func (BaseFeature) BlocksClientInput(bool) bool { return false }
 
-// AtRest implements Feature.
-func (NoFeature) AtRest() *OwnQuery { return nil }
+// QueryWhenAllAnswered implements Feature.
+func (BaseFeature) QueryWhenAllAnswered() *InternalQuery { return nil }
 
-// AfterTransaction implements Feature.
-func (NoFeature) AfterTransaction() *OwnQuery { return nil }
+// QueryAfterTransaction implements Feature.
+func (BaseFeature) QueryAfterTransaction() *InternalQuery { return nil }
 
-// End implements Feature.
-func (NoFeature) End() {}
+// OnLeaseEnd implements Feature.
+func (BaseFeature) OnLeaseEnd() {}

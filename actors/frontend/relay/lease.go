@@ -1,12 +1,14 @@
-// Package relay is one client's use of one server connection (Lease), and the way of its messages to that server (Pass). It has the
-// rules that every shared connection needs: the names of prepared statements, and what a statement may leave in a session.
+// Package relay represents one client's use of one server connection (Lease), and forwards the client's messages to that server
+// (ChunkForwarder). It has the rules that every shared connection needs: it translates the names of prepared statements, and tracks the
+// state that a statement may leave in a session.
 //
-// Everything that only some leases need is a Feature, in a package of its own.
+// A part that only some leases need is a Feature. Most features have a package of their own.
 package relay
 
 import (
 	"fencepost/actors/backend"
 	"fencepost/actors/backend/prepared"
+	"fencepost/actors/backend/serversession"
 	"fencepost/actors/frontend/client"
 	"fencepost/actors/frontend/shared"
 	"fencepost/actors/lane/pool"
@@ -26,142 +28,156 @@ type Lease struct {
 	leaseState
 	// Journal keeps the present request in case the connection is lost.
 	Journal *replay.Journal
-	// Usage follows the statements for SHOW HOLDERS and SHOW QUERIES.
-	Usage *leaseUsage
-	// Features are those in force, in the order in which they have joined.
+	// StatsTracker follows the statements for SHOW HOLDERS and SHOW QUERIES.
+	StatsTracker *leaseQueryStats
+	// Features are the lease's active features, in the order in which they were added.
 	Features []Feature
 }
 
-// leaseState is the part of a Lease that begins as zero. Each field is explained in the file that has its methods. Those that every
-// answer needs come first, so that they share cache lines.
+// leaseState is the part of a Lease that Begin sets to zero. Each field is explained in the file that has its methods. The fields that
+// every answer needs come first, so that they share cache lines.
 type leaseState struct {
 	*client.Client
-	Session *client.State
+	Session *client.SessionState
 	Backend *backend.Backend
-	// Server is the backend's conversation, which knows what the server still owes.
+	// Server is the backend's conversation, which tracks the messages that the server has yet to answer.
 	Server    *conversation.Conversation
-	recruiter Recruiter
+	activator FeatureActivator
 
-	// Commits knows whether the unanswered messages may commit the open transaction.
-	Commits request.CommitWatch
-	// MayHaveRun is set from a whole message that can run code until the client has the ReadyForQuery of that request.
-	MayHaveRun bool
-	// RolledBack is set if a statement has failed or was rolled back since the last inspection.
-	RolledBack bool
-	// InspectsOnAGuess is set if the inspection is due only because of unjudged statements.
-	InspectsOnAGuess bool
-	// mayHaveHiddenReset is set from a statement that MayResetStartupSetting until the next inspection.
-	mayHaveHiddenReset bool
-	// LacksStartupSettings is set if that inspection has found such a reset.
+	// CommitTracker knows whether the unanswered messages may commit the open transaction.
+	CommitTracker request.CommitTracker
+	// RequestMayHaveRun is set once a complete message that can run code has been sent. It is cleared at the ReadyForQuery of that request,
+	// unless the next request of a pipeline may have run too.
+	RequestMayHaveRun bool
+	// HadErrorOrRollback is set if a statement has failed or was rolled back since the last inspection.
+	HadErrorOrRollback bool
+	// InspectionIsPrecautionary is set if the inspection is due only because statements were not checked against a trusted catalog.
+	InspectionIsPrecautionary bool
+	// mayHaveResetInFunction is set from a statement whose code may reset a startup setting until the next inspection.
+	mayHaveResetInFunction bool
+	// LacksStartupSettings is set if the last inspection has found that a function has reset one of the client's startup settings.
 	LacksStartupSettings bool
-	// MayUnlisten is set if a statement may have left channels in a way that only the server can tell.
+	// MayUnlisten is set if a statement may have unlistened channels, and only the server can tell which.
 	MayUnlisten bool
-	// AwaitsAnswers is set while the client's next message must wait for an answer that says what that message means.
-	AwaitsAnswers bool
-	// isInLongQuery is set while the rest of a Query that is too long to be read is yet to be sent.
+	// NextMessageAwaitsAnswers is set while the client's next message must wait for an answer from the server, or for the analysis of
+	// a long Parse.
+	NextMessageAwaitsAnswers bool
+	// isInLongQuery is set while the rest of a Query that is too long to be analysed is yet to be sent.
 	isInLongQuery bool
-	// stepwiseIsUnanswered is set from a statement that commits in steps until the server has answered everything.
-	stepwiseIsUnanswered bool
-	// MayChangeSettings is set once the client has sent anything that may change a setting for the session.
+	// multiCommitIsUnanswered is set from a statement that may commit several times until the server has answered everything.
+	multiCommitIsUnanswered bool
+	// MayChangeSettings is set once the client has sent anything that may change a setting for the session. A statement does not set
+	// it merely because the catalog is not trusted.
 	MayChangeSettings bool
-	// OnlyPrepares is set for a standby that stands in for a missing primary, and must run nothing.
-	OnlyPrepares bool
-	// WhyUnplanned says why the next statement has had no choice of a server, for SHOW READS. It is 0 if there is nothing to count.
-	WhyUnplanned reads.Reason
+	// IsPrepareOnlyStandby is set if the backend is a standby that only prepares statements while the primary is missing. It must execute
+	// nothing.
+	IsPrepareOnlyStandby bool
+	// UnroutedReadReason says, for SHOW READS, why no standby was considered for the next statement. It is 0 if there is nothing to count.
+	UnroutedReadReason reads.ServedByPrimaryReason
 
-	writes      standbyWrites  // writes.go
-	DDL         pendingDDL     // ddl.go
-	Unjudged    unjudgedCode   // knowledge.go
-	Conversions conversions    // conversions.go
-	longUnnamed unnamedHold    // longparse.go
-	logins      loginChanges   // oldlogins.go
-	usages      backend.Usages // newcode.go
+	writes      standbyWrites                  // trackpossiblewrites.go
+	DDL         pendingDDL                     // ddltracking.go
+	Unverified  unverifiedStatements           // cataloglookup.go
+	FormatPlans formatDependentPlans           // formatdependentplans.go
+	bindWait    unnamedBindWait                // longparse.go
+	loginDDL    loginChanges                   // applyloginchanges.go
+	codeUsage   serversession.StatementKindSet // latediscoveredfunctions.go
 
-	sessionStatements *SessionStatements // sessionstatements.go
-	tempBuffers       tempBuffersUse     // tempbuffers.go
-	exposed           *exposedStatements // execute.go
+	sessionStatements *SessionModeStatements // sessionmodeprepared.go
+	tempBuffers       tempBuffersUse         // tempbuffers.go
+	clientNamed       *clientNamedStatements // sqlexecute.go
 
-	// explainedReports are the values of backend.Reports that the session's state accounts for. See explainReports.
-	explainedReports backend.Params
-	// longParse is there while a long Parse is on its way to the server.
+	// accountedParams are the values of the untracked reported parameters that the session's state already accounts for. See
+	// checkReportedParamChanges.
+	accountedParams serversession.ParamValues
+	// longParse is non-nil while a Parse that is too long to be analysed is being forwarded.
 	longParse *prepared.LongParse
-	// valueSearch belongs to the last long text, if that met other clients' sequence values. Otherwise it is nil.
-	valueSearch *valueSearch
-	// Leftovers is what the client leaves on the connection so far.
-	Leftovers backend.Leftovers
+	// currvalScan searches the last long text for currval and lastval. It is nil unless the connection had stale sequence values when that
+	// text began.
+	currvalScan *currvalScanner
+	// Leftovers describes the state that the client has left on the connection so far.
+	Leftovers backend.StateLeftByHolder
 
-	// ParamsBefore are the client's parameters before the lease.
-	ParamsBefore backend.Params
+	// ParamsBeforeLease are the client's parameters before the lease.
+	ParamsBeforeLease serversession.ParamValues
 	// BytesSent counts the client's bytes that have gone to the server.
 	BytesSent int
-	Replay    ReplayProgress
+	Replay    ReplayState
 }
 
-// Begin starts a lease without features, in this memory.
-func (l *Lease) Begin(c *client.Client, session *client.State, b *backend.Backend, recruiter Recruiter) {
+// Begin resets l for a new lease, which has no features yet.
+func (l *Lease) Begin(c *client.Client, session *client.SessionState, b *backend.Backend, activator FeatureActivator) {
 	if l.Journal == nil {
-		l.Journal = cacheline.New(replay.Journal{})
-		l.Usage = cacheline.New(leaseUsage{})
+		l.Journal = cacheline.NewPadded(replay.Journal{})
+		l.StatsTracker = cacheline.NewPadded(leaseQueryStats{})
 	}
 	l.Journal.Reset()
 	l.Features = l.Features[:0]
 	// The state is cleared in place. A literal with these fields would be built elsewhere and copied, which shows in a profile.
 	l.leaseState = leaseState{}
-	l.Client, l.Session, l.recruiter = c, session, recruiter
-	l.Backend, l.Server = b, b.Conversation()
-	l.markStartingPoint()
+	l.Client = c
+	l.Session = session
+	l.activator = activator
+	l.Backend = b
+	l.Server = b.Conversation()
+	l.recordChangeBaseline()
 }
 
-// markStartingPoint notes the state from which later changes of the catalog and of the server's parameters are counted.
-func (l *Lease) markStartingPoint() {
-	l.DDL.outdatingsSeen = l.Route.Catalog.Outdatings()
-	l.explainedReports = l.Backend.Reports()
+// recordChangeBaseline notes the state from which later changes of the catalog and of the server's parameters are counted.
+func (l *Lease) recordChangeBaseline() {
+	l.DDL.invalidationsSeen = l.Route.CatalogWatch.InvalidationCount()
+	l.accountedParams = l.Backend.Session.UntrackedParams()
 }
 
-// AdoptConnection notes that the client has the connection. The residue there is its own only if neither of them has had another since.
+// RecordAsBackendUser records that the client uses the backend. Leftover state on the backend counts as the client's own only if the client
+// was the backend's last user, and the backend was the client's last connection.
 //
-// isJudgedRead is for a standby that runs only what the catalog has judged. That changes nothing in the session, so it does not part the
-// client from the connection where it has last called nextval().
-func (l *Lease) AdoptConnection(isJudgedRead bool) {
+// The argument is true for a standby that runs only reads which were checked against the catalog. Such reads change nothing in the session.
+// So if the client has called nextval(), the standby does not replace its last connection, which has that value.
+func (l *Lease) RecordAsBackendUser(isVerifiedRead bool) {
 	b, session := l.Backend, l.Session
-	if session.ReturnsTo(l.Client, b) {
+	if session.WasLastUserOf(l.Client, b) {
 		return
 	}
-	b.ChangeClient(l.ID)
-	l.doubtInheritedRole()
-	if !isJudgedRead || session.LastSequence == 0 {
+	b.Session.ChangeClient(l.ID)
+	l.recheckInheritedRole()
+	if !isVerifiedRead || session.LastNextvalSource == 0 {
 		session.LastBackend = b.ID()
 	}
-	// Once clients call currval(), every connection counts as having values, because a table that the catalog lacks may have set one.
-	if watch := l.Route.Catalog; watch != nil && l.Mode != shared.Session && watch.NumbersAsked.Load() {
-		b.SuspectResidue(backend.SequenceValues)
+	// Once clients call currval(), every connection is assumed to have sequence values, because a table that the catalog lacks may have
+	// called nextval().
+	if watch := l.Route.CatalogWatch; watch != nil && l.Mode != shared.SessionMode && watch.CurrvalUsed.Load() {
+		b.Session.AddEarlierClientLeftovers(serversession.SequenceValues)
 	}
 }
 
-// BeforeFirstRequest is called when the connection has the client's settings, or a prelude that gives them.
-func (l *Lease) BeforeFirstRequest() {
+// RecordParamsBeforeFirstRequest records the server's parameters and the catalog's invalidation count, so that changes during the lease can be
+// detected. It is called when the connection has the client's settings, or a prelude that applies them.
+func (l *Lease) RecordParamsBeforeFirstRequest() {
 	b, session := l.Backend, l.Session
-	l.markStartingPoint()
-	l.ParamsBefore = session.Params
+	l.recordChangeBaseline()
+	l.ParamsBeforeLease = session.Tracked
 	if !b.HasPrelude() {
-		session.Reports = b.Reports()
+		session.Untracked = b.Session.UntrackedParams()
 	}
-	l.explainedReports = session.Reports.As(b.Reports(), backend.SessionUser)
+	l.accountedParams = session.Untracked.WithValueFrom(b.Session.UntrackedParams(), serversession.SessionUserIndex)
 }
 
-// BeforeCheckin notes what the end of the lease means for the session and the catalog.
-func (l *Lease) BeforeCheckin() {
+// RecordEffectsBeforeCheckin does the bookkeeping at the end of a lease. It copies the server's untracked parameters to the client's session if both are
+// in step, and announces DDL that may have committed. It also marks the connection for a cleanup if the client may have left state that was
+// not checked.
+func (l *Lease) RecordEffectsBeforeCheckin() {
 	b := l.Backend
 	isIdle := l.Server.Idle()
-	if isIdle && !b.HasPrelude() && l.Session.Params == b.Params() {
-		l.Session.Reports = b.Reports()
+	if isIdle && !b.HasPrelude() && l.Session.Tracked == b.Session.TrackedParams() {
+		l.Session.Untracked = b.Session.UntrackedParams()
 	}
-	if l.MayChangeCatalog() { // it may have committed
+	if l.MayChangeCatalog() { // The DDL may have committed.
 		l.publishDDL()
 	}
-	if l.Mode == shared.Session {
-		l.suspectRemoteSessions()
-	} else if !isIdle && l.overtakenByDDL() {
+	if l.Mode == shared.SessionMode {
+		l.suspectFDWConnections()
+	} else if !isIdle && l.checkConcurrentDDL() {
 		l.Leftovers.NeedsReset = true
 	}
 }
@@ -169,95 +185,100 @@ func (l *Lease) BeforeCheckin() {
 // Release gives up the backend and everything else that the lease holds.
 func (l *Lease) Release() {
 	for _, feature := range l.Features {
-		feature.End()
+		feature.OnLeaseEnd()
 	}
-	l.endUsage()
-	l.passOnUsages()
+	l.endQueryStats()
+	l.flushCodeUsageToBackend()
 	if l.tempBuffers.isUsed {
-		l.passOnTempBuffers()
+		l.recordTempBuffersOnBackend()
 	}
-	l.DDL.countIn(nil)
+	l.DDL.moveToCounter(nil)
 	if l.longParse != nil {
 		l.longParse.Abandon()
 	}
-	l.Backend.Release(l.Leftovers)
+	l.Backend.EndLease(l.Leftovers)
 }
 
-// ConditionWithoutInspection is the condition in which the connection goes back if the client leaves it before the inspection. It notes
-// that the connection needs a reset if the client may have more state there than its settings say.
-func (l *Lease) ConditionWithoutInspection() pool.Condition {
+// UninspectedCheckinCondition returns the condition in which the connection goes back to the pool if the client leaves it before the
+// inspection, the query that finds out what a transaction has changed in the session. It also marks the connection for a reset if the
+// client may have more state there than its known settings.
+func (l *Lease) UninspectedCheckinCondition() pool.Condition {
 	b, session := l.Backend, l.Session
-	if session.Pins&state.Fixed != 0 || session.Changes.May(sqltext.Sticks) {
-		return pool.Broken // no reset removes that
+	if session.Pins&state.PinUnmovableState != 0 || session.UninspectedChanges.MayHaveEffect(sqltext.LeavesInvisibleState) {
+		return pool.Broken // No reset removes this state.
 	}
-	mayHaveState := !session.InSessionMode && (session.Changes != nil || session.Pins != 0 || l.Unjudged.HasRun)
-	hasUnexplainedReports := l.Mode != shared.Session && b.Reports() != l.explainedReports
+	mayHaveState := !session.InSessionMode && (session.UninspectedChanges != nil || session.Pins != 0 || l.Unverified.HasRun)
+	hasUnexplainedReports := l.Mode != shared.SessionMode && b.Session.UntrackedParams() != l.accountedParams
 	if mayHaveState || hasUnexplainedReports {
 		l.tempBuffers.isUsed = true
 		l.Leftovers.NeedsReset = true
-		if session.Pins&state.Statements != 0 || session.Changes.May(sqltext.Hidden|sqltext.Keeps) || l.Unjudged.HasRun {
+		if session.Pins&state.PinSQLPrepared != 0 || session.UninspectedChanges.MayHaveEffect(sqltext.RunsUnseenCode|sqltext.MayPinSession) || l.Unverified.HasRun {
 			b.Statements().MayHaveSQLNames()
 		}
 		return pool.Dirty
 	}
-	needsCleaning := session.InSessionMode || b.Statements().SQLNames() || b.Listens()
+	needsCleanup := session.InSessionMode || b.Statements().SQLNames() || b.Session.MayBeListening()
 	isQuiet := l.Server.Idle() && b.AtBoundary() && b.Queued() == 0
-	if needsCleaning || !isQuiet {
+	if needsCleanup || !isQuiet {
 		return pool.Dirty
 	}
 	return pool.Clean
 }
 
-// InTransaction reports whether the server has last said that a transaction is open, or has failed.
-func (l *Lease) InTransaction() bool { return l.Server.Status() != wire.TxIdle }
+// InTransaction reports whether the server's last ReadyForQuery showed an open or a failed transaction.
+func (l *Lease) InTransaction() bool { return l.Server.TxStatus() != wire.TxIdle }
 
-// MustHoldClient reports whether the client's next bytes must wait. atBoundary says that they begin a message.
-func (l *Lease) MustHoldClient(atBoundary bool) bool {
-	if l.AwaitsAnswers || l.Server.InPrelude() || l.Backend.Queued() > 0 {
+// MustPauseClientInput reports whether the client's next bytes must wait. atBoundary says that they begin a message.
+func (l *Lease) MustPauseClientInput(atBoundary bool) bool {
+	if l.NextMessageAwaitsAnswers || l.Server.InPrelude() || l.Backend.Queued() > 0 {
 		return true
 	}
 	for _, feature := range l.Features {
-		if feature.BlocksClient(atBoundary) {
+		if feature.BlocksClientInput(atBoundary) {
 			return true
 		}
 	}
 	return false
 }
 
-// CountsForClient reports whether the messages that are relayed now are the client's present ones, and not those of a replay.
-func (l *Lease) CountsForClient() bool { return !l.Replay.InOwnTransaction && !l.Replay.IsRepeating }
-
-// ReadRequest reads the request that p begins with. The result is valid until the loop's next request is read.
-func (l *Lease) ReadRequest(p []byte) *request.Request {
-	return l.Reader.Read(p, l.Session.Prepared(), nil)
+// IsOutsideReplay reports whether the lease is neither replaying a lost read nor repeating a lost transaction. It is true for a request
+// that is simply sent again (ChunkForwarder.IsRetryAfterLoss).
+func (l *Lease) IsOutsideReplay() bool {
+	return !l.Replay.InReadOnlyReplay && !l.Replay.IsRepeatingTransaction
 }
 
-// AnswerHasBegun implements backend.Client.
+// AnalyseRequest analyses the request at the start of p. The result is valid until the next request is read on this event loop.
+func (l *Lease) AnalyseRequest(p []byte) *request.Request {
+	return l.Reader.Read(p, l.Session.PreparedLookup(), nil)
+}
+
+// AnswerHasBegun implements backend.ClientState.
 func (l *Lease) AnswerHasBegun() bool { return l.Journal.AnswerHasBegun() }
 
-// UnansweredRequest implements backend.Client.
+// UnansweredRequest implements backend.ClientState.
 func (l *Lease) UnansweredRequest() []byte {
-	if sent, kept := l.Journal.Request(); kept {
+	if sent, kept := l.Journal.CurrentRequest(); kept {
 		return sent
 	}
 	return nil
 }
 
-// ForgetCommits is called when nothing that was sent so far can commit any more.
-func (l *Lease) ForgetCommits() { l.Commits = request.CommitWatch{} }
+// ResetCommitTracker forgets that messages sent so far may commit. Call it when none of them can commit any more.
+func (l *Lease) ResetCommitTracker() { l.CommitTracker = request.CommitTracker{} }
 
-// ReplayProgress is what has happened for a replay on the present lease.
-type ReplayProgress struct {
-	// InOwnTransaction is set while the open READ ONLY transaction is Fencepost's own.
-	InOwnTransaction bool
-	// IsRepeating is set from the first request of a lost transaction that is sent again, until the repetition is over.
-	IsRepeating bool
-	// Unsent is the part of a replayed request that the relay has not taken yet.
-	Unsent []byte
+// ReplayState tracks a request or transaction that is sent again on the present lease, because its earlier connection was lost.
+type ReplayState struct {
+	// InReadOnlyReplay is set from the first query of a recovery.Recovery, whatever its plan. In the replay of a read, it stays set until
+	// the READ ONLY transaction that Fencepost opens for that read is over.
+	InReadOnlyReplay bool
+	// IsRepeatingTransaction is set from the first request of a lost transaction that is sent again, until the repetition is over.
+	IsRepeatingTransaction bool
+	// UnsentBytes is the part of a replayed request that the relay has not taken yet.
+	UnsentBytes []byte
 
-	// Read is the request that runs in the state guarded.
-	Read []byte
+	// ReadOnlyRequest is the request that is replayed inside Fencepost's READ ONLY transaction.
+	ReadOnlyRequest []byte
 }
 
-// InOwnTransaction implements backend.Client.
-func (l *Lease) InOwnTransaction() bool { return l.Replay.InOwnTransaction }
+// InReadOnlyReplay implements backend.ClientState.
+func (l *Lease) InReadOnlyReplay() bool { return l.Replay.InReadOnlyReplay }

@@ -5,173 +5,184 @@ import (
 
 	"fencepost/actors/backend/prepared"
 	"fencepost/actors/lane"
-	"fencepost/actors/strategy"
 	"fencepost/internal/catalog"
 	"fencepost/internal/guard"
-	"fencepost/internal/mono"
+	"fencepost/internal/monotime"
 	"fencepost/internal/request"
+	"fencepost/internal/supervision"
 	"fencepost/internal/wire"
 )
 
-// A Parse that is too long to be read is not buffered. It goes to the server as it arrives, and package prepared keeps a copy of its
-// text only within max_prepared_bytes.
+// A long Parse is a Parse that is too long to be analysed at once. It is not buffered, but goes to the server as it arrives. Package
+// prepared keeps a copy of its text only within max_prepared_bytes.
 //
-// A named statement without room for its text is refused. The unnamed statement works without the copy, but only on the connection
-// that has it. Drivers such as lib/pq end their request after the Parse and bind the statement in the next one, so such a client keeps
-// its connection until that Bind, and after it for another. A client whose text is kept but very long keeps it until the first Bind,
-// because to send the text again takes two more copies.
+// A named statement whose text does not fit is refused. The unnamed statement works without the copy, but only on the connection where it
+// was parsed. Drivers such as lib/pq end their request after the Parse, and bind the statement in the next request. Such a client therefore
+// keeps its connection until that Bind, and afterwards in case another Bind follows. If the text is kept but very long, the client keeps
+// its connection until the first Bind, because sending the text again would take two more copies.
 
 const (
-	// maxUnnamedHold is how long a client keeps its connection for a Bind of the unnamed statement.
-	maxUnnamedHold = 10 * time.Second
-	// maxRepeatHold takes its place after the first Bind if other clients wait, because most drivers never send a second one.
-	maxRepeatHold = 2 * time.Second
+	// maxFirstBindWait is how long a client keeps its connection for a Bind of the unnamed statement.
+	maxFirstBindWait = 10 * time.Second
+	// maxNextBindWait replaces maxFirstBindWait after the first Bind if other clients are waiting, because most drivers never send a second
+	// Bind.
+	maxNextBindWait = 2 * time.Second
 )
 
-// unnamedHold is the state of that wait.
-type unnamedHold struct {
-	// awaitsBind is set from a long or uncopied Parse of the unnamed statement for as long as a Bind would need this connection.
+// unnamedBindWait tracks a client that keeps its connection until it binds an unnamed statement that cannot easily move to another
+// connection.
+type unnamedBindWait struct {
+	// awaitsBind is set by a Parse of the unnamed statement whose text is long or not kept. It stays set for as long as a Bind would need
+	// this connection.
 	awaitsBind bool
 	wasBound   bool
-	// since is when the hold began. It is 0 before that.
-	since mono.Time
+	// since is when the client began to keep the connection for the Bind, or 0 if it has not begun.
+	since monotime.Time
 }
 
-// noteBindOfUnnamed begins the wait anew, or ends it.
+// noteBindOfUnnamed records a Bind of the unnamed statement. It restarts the wait for another Bind if the statement exists only on this
+// connection, and otherwise ends the wait.
 func (l *Lease) noteBindOfUnnamed() {
-	l.longUnnamed = unnamedHold{awaitsBind: l.longUnnamed.awaitsBind && l.Session.Names.UnnamedIsOnlyHere(), wasBound: true}
+	l.bindWait = unnamedBindWait{awaitsBind: l.bindWait.awaitsBind && l.Session.PreparedNames.UnnamedExistsOnlyOnBackend(), wasBound: true}
 }
 
-// awaitBindIfNotCopied follows a Parse of the unnamed statement that was read whole. There may have been no room for that text either.
+// awaitBindIfNotCopied is called after a Parse of the unnamed statement that was short enough to be analysed at once. Even then,
+// max_prepared_bytes may have left no room for a copy of the SQL text. In that case the function makes the client keep its connection for
+// the Bind.
 func (l *Lease) awaitBindIfNotCopied() {
-	if l.Session.Names.UnnamedShouldStay() {
-		l.longUnnamed = unnamedHold{awaitsBind: true}
+	if l.Session.PreparedNames.UnnamedNeedsSameBackend() {
+		l.bindWait = unnamedBindWait{awaitsBind: true}
 	}
 }
 
-// beginLongParse takes the beginning of a long Parse, whose name has arrived.
-func (r *Pass) beginLongParse(m request.Message, parse request.Parse) {
-	names, statements := r.Session.Names, r.Backend.Statements()
+// beginLongParse handles the first fragment of a long Parse, which is a Parse that is forwarded as it arrives because it is too long to be
+// analysed at once. The statement's name must have arrived.
+func (r *ChunkForwarder) beginLongParse(m request.Message, parse request.Parse) {
+	names, statements := r.Session.PreparedNames, r.Backend.Statements()
 	nameLen := len(m.Body) - len(parse.Text) // with its zero byte
-	textLen := int(m.Size) - nameLen
+	textLen := int(m.BodySize) - nameLen
 	if m.IsUnnamedParse() {
-		r.longParse = names.BeginLongUnnamed(statements, textLen, r.Text.Facts)
-		r.longUnnamed = unnamedHold{awaitsBind: true}
-		r.beginValueSearch(m)
+		r.longParse = names.BeginLongUnnamed(statements, textLen, r.LastSQL.Facts)
+		r.bindWait = unnamedBindWait{awaitsBind: true}
+		r.beginCurrvalScan(m)
 	} else {
 		r.BeginEdit()
-		r.Out, r.longParse = names.BeginLongNamed(r.Out, statements, parse.Name, textLen, r.parseEnvironment(), r.StatementLimit())
-		r.LeaveOut(wire.HeaderSize + nameLen)
+		r.EditedOutput, r.longParse = names.BeginLongNamed(r.EditedOutput, statements, parse.Name, textLen, r.parseEnvironment(), r.MaxPreparedStatements())
+		r.OmitBytes(wire.HeaderSize + nameLen)
 	}
-	r.longParse.Add(parse.Text)
+	r.longParse.AddChunk(parse.Text)
 }
 
-// continueLongParse takes a piece of that Parse. The position is at the piece's end.
-func (r *Pass) continueLongParse(piece *wire.Fragment) {
+// continueLongParse handles a fragment of the long Parse that is being forwarded. ChunkOffset must be at the end of the fragment.
+func (r *ChunkForwarder) continueLongParse(piece *wire.Fragment) {
 	long := r.longParse
-	if !piece.First { // beginLongParse has taken the text in the first
-		long.Add(piece.Body)
+	if !piece.First { // beginLongParse has added the text of the first fragment.
+		long.AddChunk(piece.Body)
 	}
 	if long.IsRefused() {
-		r.editedUpTo = r.Position
+		r.editedUpTo = r.ChunkOffset
 	}
 	if !piece.Last {
 		return
 	}
 	r.longParse = nil
 	r.BeginEdit()
-	r.Out = long.Finish(r.Out, r.Backend.Statements(), r.Knowledge().Catalog)
+	r.EditedOutput = long.Finish(r.EditedOutput, r.Backend.Statements(), r.CurrentCatalog().Catalog)
 	if long.IsUnnamed() {
-		r.Commits.ParsedUnnamed(r.Session.Names.Facts(nil).Block)
+		r.CommitTracker.NoteUnnamedParse(r.Session.PreparedNames.Facts(nil).TxnEffect)
 	}
 }
 
 // OnlyAwaitsRestOfLongParse reports whether the server runs nothing, and waits for the client to finish a long Parse.
 func (l *Lease) OnlyAwaitsRestOfLongParse() bool {
-	return l.longParse != nil && !l.Server.Running()
+	return l.longParse != nil && !l.Server.IsRunningStatement()
 }
 
 // NothingRanBeforeLongParse reports whether the server waits for the rest of a long Parse, and has certainly run no statement of the
-// present request. A statement that has run has an answer, which has either gone to the client or still counts as unanswered.
+// present request. Any statement that had run would have an answer, which would either have gone to the client or still be pending.
 func (l *Lease) NothingRanBeforeLongParse() bool {
 	return l.OnlyAwaitsRestOfLongParse() && !l.Journal.AnswerHasBegun()
 }
 
-// AwaitsBindOfLongUnnamed reports whether the client has an unnamed statement that it should use on this connection.
+// AwaitsBindOfLongUnnamed reports whether the client should bind its unnamed statement on the connection where it was parsed. That is so if
+// the SQL text is very long, or if Fencepost has kept no copy of it.
 func (l *Lease) AwaitsBindOfLongUnnamed() bool {
-	return l.longUnnamed.awaitsBind && l.Session.Names.UnnamedShouldStay()
+	return l.bindWait.awaitsBind && l.Session.PreparedNames.UnnamedNeedsSameBackend()
 }
 
-// HoldsForLongUnnamedStatement is called after a transaction. It reports whether the client keeps its connection for now, and if so has the
-// session woken when the time is over.
-func (l *Lease) HoldsForLongUnnamedStatement() bool {
-	return l.longUnnamed.awaitsBind && l.continueUnnamedHold()
+// KeepBackendForUnnamedBind is called after a transaction. It reports whether the client keeps its connection for a Bind of its unnamed
+// statement. If so, it sets a timer that wakes the session when the wait may be over.
+func (l *Lease) KeepBackendForUnnamedBind() bool {
+	return l.bindWait.awaitsBind && l.continueUnnamedBindWait()
 }
 
-func (l *Lease) continueUnnamedHold() bool {
-	if !l.Session.Names.UnnamedShouldStay() {
+func (l *Lease) continueUnnamedBindWait() bool {
+	if !l.Session.PreparedNames.UnnamedNeedsSameBackend() {
 		return false
 	}
-	hold, now := &l.longUnnamed, l.Now()
+	hold, now := &l.bindWait, l.Now()
 	if hold.since == 0 {
 		hold.since = now
 	}
 	held := now.Sub(hold.since)
-	givesWay := hold.wasBound && held >= maxRepeatHold && lane.Wanted(l.Backend)
-	if givesWay || held >= maxUnnamedHold {
+	givesWay := hold.wasBound && held >= maxNextBindWait && lane.Wanted(l.Backend)
+	if givesWay || held >= maxFirstBindWait {
 		return false
 	}
-	l.Backend.WakeHolderAfter(min(maxRepeatHold, maxUnnamedHold-held))
+	l.Backend.WakeHolderAfter(min(maxNextBindWait, maxFirstBindWait-held))
 	return true
 }
 
-// reachOfLongStatement is the reach of a statement that the present catalog has not judged. found is what an earlier one has shown.
-func (l *Lease) reachOfLongStatement(known Knowledge, found catalog.Reach, name []byte) catalog.Reach {
-	if len(name) == 0 && l.valueSearch.hasFound() && found.Does == 0 {
-		found.Does = catalog.ReadsSequences
+// sideEffectsOfLongStatement returns the side effects to assume for a long statement that has not been analysed with the present catalog.
+// They include the side effects that an earlier catalog has shown, which the caller passes as the parameter found.
+func (l *Lease) sideEffectsOfLongStatement(known CatalogSnapshot, found catalog.SideEffects, name []byte) catalog.SideEffects {
+	if len(name) == 0 && l.currvalScan.hasFound() && found.Flags == 0 {
+		found.Flags = catalog.ReadsCurrval
 	}
-	reach := known.reachOfTooLongText()
-	reach.Add(found)
-	if found.Does&catalog.AltersTable != 0 { // The earlier catalog may lack an event trigger.
-		reach.Does |= catalog.Defines
+	effects := known.sideEffectsOfUnreadText()
+	effects.Merge(found)
+	if found.Flags&catalog.AltersTable != 0 { // The earlier catalog may lack an event trigger.
+		effects.Flags |= catalog.RunsDDL
 	}
-	if found.Sequence != 0 || found.Does&catalog.ReadsSequences != 0 {
-		reach.Sequence = found.Sequence
+	if found.SequenceKey != 0 || found.Flags&catalog.ReadsCurrval != 0 {
+		effects.SequenceKey = found.SequenceKey
 	}
-	return reach
+	return effects
 }
 
-// Analysed tells a session that the analysis of a long text has run. It comes from the goroutine that analyse has started.
-type Analysed struct{ Job *prepared.Job }
+// LongTextAnalysed tells a session that the analysis of a long text is finished. The goroutine of analyseInBackground sends it.
+type LongTextAnalysed struct{ Job *prepared.AnalysisJob }
 
-// analyse runs a job, which may be nil, beside the event loop. Its goroutine ends by itself.
-func (l *Lease) analyse(job *prepared.Job) {
+// analyseInBackground runs a job on a goroutine, which sends LongTextAnalysed and ends. job may be nil.
+func (l *Lease) analyseInBackground(job *prepared.AnalysisJob) {
 	if job == nil {
 		return
 	}
 	root, self := l.Root, l.Self
-	guard.Go(strategy.OwnerAt(root, self), func() {
+	guard.Go(supervision.PanicForwarderTo(root, self), func() {
 		job.Run()
-		root.Send(self, &Analysed{job})
+		root.Send(self, &LongTextAnalysed{job})
 	})
 }
 
-// NoteAnalysed lets a long Parse go on that may have waited for such a job.
-func (l *Lease) NoteAnalysed() {
+// ResumeAfterAnalysis is called when LongTextAnalysed arrives. If a long Parse is being forwarded, it ends the wait of that message's last
+// fragment for the analysis of the SQL text.
+func (l *Lease) ResumeAfterAnalysis() {
 	if l.longParse != nil {
-		l.AwaitsAnswers = false
+		l.NextMessageAwaitsAnswers = false
 	}
 }
 
-// MayPutOffQueries reports whether the client has an unnamed statement that it has not bound yet, and that Fencepost's own queries
-// would replace. Changes of the session must be inspected all the same.
-func (l *Lease) MayPutOffQueries() bool {
-	return l.longUnnamed.awaitsBind && !l.longUnnamed.wasBound && l.Session.Changes == nil
+// MayDeferQueriesUntilBind reports whether Fencepost's own queries may be put off, so that they do not replace the client's unnamed
+// statement. It is true while the connection is kept for the first Bind of that statement, unless the session has changes that must be
+// inspected.
+func (l *Lease) MayDeferQueriesUntilBind() bool {
+	return l.bindWait.awaitsBind && !l.bindWait.wasBound && l.Session.UninspectedChanges == nil
 }
 
-// awaitsAnalysis is called before each further piece of a long Parse. It reports whether that piece is the last, and must wait until the
-// text has been analysed.
-func (r *Pass) awaitsAnalysis() bool {
-	r.analyse(r.longParse.Analyse(r.Chunk[r.Position:], r.Knowledge().Catalog))
+// awaitsAnalysis is called before each further fragment of a long Parse. It reports whether the fragment is the last, and must wait until
+// the text has been analysed. It starts that analysis when the text is complete.
+func (r *ChunkForwarder) awaitsAnalysis() bool {
+	r.analyseInBackground(r.longParse.AnalysisJobIfComplete(r.Chunk[r.ChunkOffset:], r.CurrentCatalog().Catalog))
 	return r.longParse.IsBeingAnalysed()
 }

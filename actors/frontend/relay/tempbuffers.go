@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"fencepost/actors/backend"
+	"fencepost/actors/backend/serversession"
 	"fencepost/internal/conversation"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/request"
@@ -13,51 +13,53 @@ import (
 	"fencepost/internal/wire"
 )
 
-// This file follows which connections may have a fixed temp_buffers, and which clients must therefore get another one
-// (docs/dev/decisions/0110-state-that-no-reset-removes.md).
+// This file tracks the connections on which temp_buffers may no longer be changed, and decides which clients therefore need another
+// connection (docs/dev/decisions/0110-state-that-no-reset-removes.md).
 
-// tempBuffersUse is what a lease may have done with the memory for temporary tables.
+// tempBuffersUse records whether a lease may have used or resized the memory for temporary tables.
 type tempBuffersUse struct{ isUsed, isResized bool }
 
-// passOnTempBuffers tells the backend of a lease that may have used temporary tables.
-func (l *Lease) passOnTempBuffers() {
-	buffers := l.Backend.TempBuffers()
-	if !buffers.MayBeFixed {
-		*buffers = backend.TempBuffers{MayBeFixed: true, Size: l.Session.Settings.TempBuffers(), OnlyUser: l.ID}
+// recordTempBuffersOnBackend records on the backend that the lease may have used temporary tables, which fixes the connection's
+// temp_buffers.
+func (l *Lease) recordTempBuffersOnBackend() {
+	buffers := l.Backend.Session.TempBuffers()
+	if !buffers.SizeMayBeFixed {
+		*buffers = serversession.TempBuffers{SizeMayBeFixed: true, Size: l.Session.Settings.TempBuffersKB(), FixedByClient: l.ID}
 	}
-	if buffers.OnlyUser != l.ID {
-		buffers.OnlyUser = 0
+	if buffers.FixedByClient != l.ID {
+		buffers.FixedByClient = 0
 	}
-	if l.tempBuffers.isResized || buffers.Size != l.Session.Settings.TempBuffers() {
+	if l.tempBuffers.isResized || buffers.Size != l.Session.Settings.TempBuffersKB() {
 		buffers.Size = -1
 	}
 }
 
-// HasForeignTempBuffers reports whether another client may have fixed the connection's temp_buffers.
-func (l *Lease) HasForeignTempBuffers() bool {
-	buffers := l.Backend.TempBuffers()
-	return buffers.MayBeFixed && buffers.OnlyUser != l.ID
+// OtherClientFixedTempBuffers reports whether another client may have fixed the connection's temp_buffers.
+func (l *Lease) OtherClientFixedTempBuffers() bool {
+	buffers := l.Backend.Session.TempBuffers()
+	return buffers.SizeMayBeFixed && buffers.FixedByClient != l.ID
 }
 
-// NeedsOtherTempBuffers reports whether a connection that HasForeignTempBuffers is unfit for a lease that begins with the messages p.
-func (l *Lease) NeedsOtherTempBuffers(p []byte) bool {
-	mayBeSetLater := l.Route.Catalog != nil && l.Route.Catalog.TempBuffersVary.Load()
-	return mayBeSetLater || l.Backend.TempBuffers().Size != l.Session.Settings.TempBuffers() || l.SetsTempBuffers(p)
+// NeedsDifferentTempBuffers reports whether a lease that begins with the messages p may need another temp_buffers than its connection has.
+// It is meant for a connection for which OtherClientFixedTempBuffers is true.
+func (l *Lease) NeedsDifferentTempBuffers(p []byte) bool {
+	mayBeSetLater := l.Route.CatalogWatch != nil && l.Route.CatalogWatch.HadTempBuffersConflict.Load()
+	return mayBeSetLater || l.Backend.Session.TempBuffers().Size != l.Session.Settings.TempBuffersKB() || l.RequestsSetTempBuffers(p)
 }
 
-// SetsTempBuffers reports whether the requests in p show that they set temp_buffers.
-func (l *Lease) SetsTempBuffers(p []byte) bool {
-	// A parameter is taken for that name if the name is anywhere in the messages.
+// RequestsSetTempBuffers reports whether the requests in p show that they set temp_buffers.
+func (l *Lease) RequestsSetTempBuffers(p []byte) bool {
+	// Any bound parameter is assumed to be "temp_buffers" if that name appears anywhere in the messages.
 	anyParameter := func(int) []byte {
-		if name := []byte(sqltext.TempBuffers); bytes.Contains(p, name) {
+		if name := []byte(sqltext.TempBuffersSetting); bytes.Contains(p, name) {
 			return name
 		}
 		return nil
 	}
 	sets := func(s request.Statement) bool { return s.Facts.Session.SetsTempBuffers(anyParameter) }
 	for len(p) > 0 {
-		next := l.ReadRequest(p)
-		if next.RunsOrPrepares(sets) || slices.Contains(next.Reach(l.Knowledge().Catalog).Settings, sqltext.TempBuffers) {
+		next := l.AnalyseRequest(p)
+		if next.RunsOrPrepares(sets) || slices.Contains(next.IndirectSideEffects(l.CurrentCatalog().Catalog).ChangedSettings, sqltext.TempBuffersSetting) {
 			return true
 		}
 		if !next.IsComplete() {
@@ -68,22 +70,23 @@ func (l *Lease) SetsTempBuffers(p []byte) bool {
 	return false
 }
 
-// RefusesTempBuffers reports whether e says that it is too late to change temp_buffers. An invalid value has the same SQLSTATE, but no
+// IsTempBuffersFixedError reports whether e says that it is too late to change temp_buffers. An invalid value has the same SQLSTATE, but no
 // detail with the setting's name, which is the same in every language.
-func RefusesTempBuffers(e *pgerr.Error) bool {
-	return e.Code == pgerr.InvalidParameterValue && strings.Contains(e.Detail, sqltext.TempBuffers)
+func IsTempBuffersFixedError(e *pgerr.Error) bool {
+	return e.Code == pgerr.InvalidParameterValue && strings.Contains(e.Detail, sqltext.TempBuffersSetting)
 }
 
-// noteRefusedTempBuffers takes answers with an error on a connection that HasForeignTempBuffers. If the client has set temp_buffers
-// too late to get another connection, no client of the database inherits such a connection again.
+// noteRefusedTempBuffers is called for answers with an error, on a connection for which OtherClientFixedTempBuffers is true. The error may
+// show that the client has set temp_buffers in the middle of a lease, too late to get another connection. From then on, the database's
+// clients avoid every connection whose temp_buffers another client may have fixed.
 func (l *Lease) noteRefusedTempBuffers(answers conversation.Answers) {
 	isRefusal := func(a conversation.Answer) bool {
-		return a.Is(wire.MsgErrorResponse) && RefusesTempBuffers(wire.ParseError(a.Body()))
+		return a.StartsMessage(wire.MsgErrorResponse) && IsTempBuffersFixedError(wire.ParseError(a.Body()))
 	}
-	if l.Route.Catalog == nil || !slices.ContainsFunc(answers, isRefusal) {
+	if l.Route.CatalogWatch == nil || !slices.ContainsFunc(answers, isRefusal) {
 		return
 	}
-	if !l.Route.Catalog.TempBuffersVary.Swap(true) {
-		l.About(l.Deps.Log.Warn()).Msg("temp_buffers was set too late: server connections that used temporary tables are no longer shared")
+	if !l.Route.CatalogWatch.HadTempBuffersConflict.Swap(true) {
+		l.AddLogFields(l.Deps.Log.Warn()).Msg("temp_buffers was set too late: server connections that used temporary tables are no longer shared")
 	}
 }

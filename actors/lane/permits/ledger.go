@@ -1,11 +1,12 @@
-// Package permits counts a process's server connections against their limits, and decides which pool gets the next one and which must
-// close one. A permit is the right to one connection. It counts under all limits of its pool at once.
+// Package permits counts a process's server connections against their limits, and decides which pool gets the next connection and which
+// must close one. A permit is the right to one connection. It takes a slot under all limits of its pool at once.
 //
-// A Ledger has an account for each pool on each server, and each lane of that pool has a Seat there. A seat that gets no permit waits in
-// the queue of a full limit (queue.go). Its rank there depends on its pool's share (shares.go), and decides which connections other seats
-// close for it (yield.go). A limit keeps a few places for quick transactions (headroom.go). Decision 0106 has the reasons.
+// A Ledger has an account for each pool on each server, and each lane of that pool has a LaneAccount there. A lane that gets no permit
+// waits in the queue of a full limit (waitqueue.go). Its rank in that queue depends on its pool's fair share (fairshares.go), and decides
+// which connections other lanes close for it (reclaim.go). A limit keeps a few slots for quick transactions (headroomforquickconns.go). Decision 0106
+// has the reasons.
 //
-// Everything is safe for any goroutine. The package has no timer: seats call Report at their ticks.
+// Everything is safe for any goroutine. The package has no timer: lanes call ReportUsage at their ticks.
 package permits
 
 import (
@@ -13,81 +14,87 @@ import (
 	"sync"
 	"time"
 
-	"fencepost/internal/mono"
+	"fencepost/internal/monotime"
 )
 
 // NoLimit is the size of a limit that is not set.
 const NoLimit = -1
 
-// Ledger has the permits of a process. The zero value is not usable.
+// Ledger counts the permits of a process against its connection limits. A permit is the right to one server connection. The zero value is
+// not usable.
 type Ledger struct {
-	mu      sync.Mutex // guards everything in this package; no Lane is called while it is held
-	now     mono.Time  // set by lock
-	calls   []func()   // to lanes, made by unlock
-	servers map[string]*server
+	mu               sync.Mutex    // guards everything in this package; LaneCallbacks are never called while it is held
+	now              monotime.Time // set by lock
+	pendingCallbacks []func()      // calls of LaneCallbacks, which unlock makes
+	servers          map[string]*serverLimits
 
-	fleetLimits map[string]int // by host
-	fleetOthers int
+	fleetLimits       map[string]int // by host
+	defaultFleetLimit int
 }
 
-// server has the accounts and limits of one host.
-type server struct {
+// serverLimits has the accounts and limits of one host.
+type serverLimits struct {
 	ledger   *Ledger
-	accounts map[Pool]*account
-	limits   [scopes]map[string]*limit // by the name of the database or user, if the scope has one
-	// Every account is under fleet, and those that listen are under listeners too.
+	accounts map[PoolKey]*poolAccount
+	limits   [scopeCount]map[string]*limit // by the name of the database or user, if the scope has one
+	// Every account counts under the limit in the field fleet. The accounts of LISTEN connections also count under the one in the field
+	// listeners.
 	fleet, listeners *limit
-	divideAt         mono.Time // when the shares are out of date
+	sharesExpireAt   monotime.Time // when the shares must be recomputed
 	quickestLogin    time.Duration
-	logins           int // that are under way for queries
-	demand           int // as of the last division, within the member's own limits
+	pendingLogins    int // logins that are under way, without those of listeners
+	demand           int // the demand at the fleet's limit, within this member's own limits; set by updateShares
 }
 
 // NewLedger makes a Ledger without limits.
-func NewLedger() *Ledger { return &Ledger{servers: map[string]*server{}, fleetOthers: NoLimit} }
+func NewLedger() *Ledger {
+	return &Ledger{servers: map[string]*serverLimits{}, defaultFleetLimit: NoLimit}
+}
 
 func (g *Ledger) lock() {
 	g.mu.Lock()
-	g.now = mono.Now()
+	g.now = monotime.Now()
 }
 
 func (g *Ledger) unlock() {
-	calls := g.calls
-	g.calls = nil
+	calls := g.pendingCallbacks
+	g.pendingCallbacks = nil
 	g.mu.Unlock()
 	for _, call := range calls {
 		call()
 	}
 }
 
-func (g *Ledger) server(host string) *server {
+func (g *Ledger) server(host string) *serverLimits {
 	if known := g.servers[host]; known != nil {
 		return known
 	}
-	v := &server{ledger: g, accounts: map[Pool]*account{}, quickestLogin: longestTurn}
-	v.fleet = v.limit(ofFleet, "")
-	v.listeners = &limit{server: v, scope: ofListeners}
+	v := &serverLimits{ledger: g, accounts: map[PoolKey]*poolAccount{}, quickestLogin: longestTimeSlice}
+	v.fleet = v.limit(fleetScope, "")
+	v.listeners = &limit{server: v, scope: listenerScope}
 	v.setFleetLimit(host)
 	g.servers[host] = v
 	return v
 }
 
-// SetFleetLimits gives each server an outer limit, which counts pools and listeners. others holds for the hosts that byHost does not
-// name. 0 allows no connection, and NoLimit any number. Connections above a limit are closed as they come to rest. Listeners are not
-// closed, and under a limit above 0 one connection for queries is allowed beside them.
+// SetFleetLimits gives each server an outer limit, which counts both pooled connections and listeners (connections for LISTEN). The
+// parameter others is the limit for the hosts that byHost does not name. 0 allows no connection, and NoLimit any number. Connections above
+// a limit are closed as they become idle. Listeners are not closed, and a limit above 0 always allows one connection for queries beside
+// them.
 func (g *Ledger) SetFleetLimits(byHost map[string]int, others int) {
 	g.lock()
 	defer g.unlock()
-	g.fleetLimits, g.fleetOthers = maps.Clone(byHost), others
+	g.fleetLimits = maps.Clone(byHost)
+	g.defaultFleetLimit = others
 	for host, v := range g.servers {
 		v.setFleetLimit(host)
 	}
 }
 
-func (v *server) setFleetLimit(host string) {
+func (v *serverLimits) setFleetLimit(host string) {
 	size, isNamed := v.ledger.fleetLimits[host]
 	if !isNamed {
-		size = v.ledger.fleetOthers
+		size = v.ledger.defaultFleetLimit
 	}
 	v.fleet.setSize(size)
 	v.retainHeadroom()
@@ -95,68 +102,71 @@ func (v *server) setFleetLimit(host string) {
 		size--
 	}
 	v.listeners.setSize(size)
-	enforce(v.listeners, v.fleet)
+	enforceLimits(v.listeners, v.fleet)
 }
 
-// Load is what a member wants and has at one server. Demand and Held include listeners, and at least one place for queries beside them.
-type Load struct {
-	Demand    int // at its peak in the last few seconds, and within the member's own limits, plus headroom while there is work
+// ServerLoad is the number of connections that this fleet member wants and holds at one server. If there are listeners, Demand and Held
+// include them, and at least one slot for queries beside them.
+type ServerLoad struct {
+	Demand    int // the peak of the last few seconds, within the member's own limits, plus headroom while there is work
 	Held      int // includes logins that are under way, and headroom that the member retains above its share
-	Listeners int // that are connected
-	// LongHeld counts the places that a waiting client cannot get soon: those of listeners, the headroom, and the connections that one
-	// client has had for StuckAfter. The newest of those clients has had its connection for LongHeldFor.
-	LongHeld    int
-	LongHeldFor time.Duration
+	Listeners int // listeners that are connected
+	// LongHeld counts the slots that a waiting client cannot get soon: the listeners, the headroom, and the connections that have been
+	// leased to one client for PoolStuckAfter. NewestLongHeldFor is the age of the newest of those leases.
+	LongHeld          int
+	NewestLongHeldFor time.Duration
 }
 
-// Loads returns the load of each host that has a pool.
-func (g *Ledger) Loads() map[string]Load {
+// LoadByHost returns the load of each host that has a pool.
+func (g *Ledger) LoadByHost() map[string]ServerLoad {
 	g.lock()
 	defer g.unlock()
-	loads := make(map[string]Load, len(g.servers))
+	loads := make(map[string]ServerLoad, len(g.servers))
 	for host, v := range g.servers {
-		v.divide()
+		v.updateShares()
 		v.retainHeadroom()
-		least := v.leastPlaces()
-		load := Load{Demand: max(v.demand, least), Held: max(v.fleet.used, least), Listeners: v.listeners.used}
-		if v.fleet.retains() {
-			load.Held = max(load.Held, v.fleet.retained)
+		least := v.minSlots()
+		load := ServerLoad{Demand: max(v.demand, least), Held: max(v.fleet.used, least), Listeners: v.listeners.used}
+		if v.fleet.retainsHeadroom() {
+			load.Held = max(load.Held, v.fleet.retainedSize)
 		}
-		load.LongHeld, load.LongHeldFor = v.longHeld()
+		load.LongHeld, load.NewestLongHeldFor = v.longHeld()
 		loads[host] = load
 	}
 	return loads
 }
 
-func (v *server) longHeld() (count int, newestFor time.Duration) {
+func (v *serverLimits) longHeld() (count int, newestFor time.Duration) {
 	var all LongLeases
-	for s := range v.fleet.holders {
-		if !s.account.pool.Listens {
-			all.Count += s.long.Count
-			all.Newest = max(all.Newest, s.long.Newest)
+	for s := range v.fleet.lanesWithConns {
+		if !s.account.pool.IsListener {
+			all.Count += s.longLeases.Count
+			all.NewestStart = max(all.NewestStart, s.longLeases.NewestStart)
 		}
 	}
 	if all.Count > 0 {
-		newestFor = v.ledger.now.Sub(all.Newest)
+		newestFor = v.ledger.now.Sub(all.NewestStart)
 	}
-	return v.fleet.filledBy(all.Count + v.listeners.used), newestFor
+	return v.fleet.sizeFilledBy(all.Count + v.listeners.used), newestFor
 }
 
-// leastPlaces is what the member cannot give up: the places of its listeners, and one for queries beside them.
-func (v *server) leastPlaces() int {
+// minSlots returns the number of slots that this member cannot give up: one for each listener, and one for queries beside them. It is 0
+// without listeners.
+func (v *serverLimits) minSlots() int {
 	if v.listeners.used == 0 {
 		return 0
 	}
 	return v.listeners.used + 1
 }
 
-// Used is the number of server connections of the process.
-func (g *Ledger) Used() int { return g.used(ofFleet, "") }
+// TotalUsed is the number of permits in use at all servers. Besides open connections, it counts logins that are under way and permits that
+// are offered.
+func (g *Ledger) TotalUsed() int { return g.used(fleetScope, "") }
 
-// DatabaseUsed is the number of server connections of a database, on all hosts, that max_db_connections limits.
-func (g *Ledger) DatabaseUsed(name string) int { return g.used(ofDatabase, name) }
+// DatabaseUsed returns the number of a database's server connections that count against max_db_connections, summed over all hosts.
+func (g *Ledger) DatabaseUsed(name string) int { return g.used(databaseScope, name) }
 
-func (g *Ledger) used(of scope, name string) (n int) {
+func (g *Ledger) used(of limitScope, name string) (n int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, v := range g.servers {
@@ -168,16 +178,16 @@ func (g *Ledger) used(of scope, name string) (n int) {
 }
 
 // PoolUsed is the number of connections that count against a pool's size.
-func (g *Ledger) PoolUsed(p Pool) int {
+func (g *Ledger) PoolUsed(p PoolKey) int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if v := g.servers[p.Host]; v != nil && v.accounts[p] != nil {
-		return v.accounts[p].own().used
+		return v.accounts[p].poolLimit().used
 	}
 	return 0
 }
 
-// ServerUsed is the number of connections to a host: those that are open for queries, and those that listen.
+// ServerUsed returns the number of connections to a host: the pooled ones that are open for queries, and the listeners.
 func (g *Ledger) ServerUsed(host string) (pooled, listeners int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -185,5 +195,5 @@ func (g *Ledger) ServerUsed(host string) (pooled, listeners int) {
 	if v == nil {
 		return 0, 0
 	}
-	return v.fleet.used - v.listeners.used - v.logins, v.listeners.used
+	return v.fleet.used - v.listeners.used - v.pendingLogins, v.listeners.used
 }

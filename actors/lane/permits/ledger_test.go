@@ -7,22 +7,22 @@ import (
 	"testing/synctest"
 	"time"
 
-	"fencepost/internal/room"
+	"fencepost/internal/connreserve"
 )
 
 type fakeLane struct {
-	*Seat
+	*LaneAccount
 	held    int
 	extras  int
 	offered func(*fakeLane)
 }
 
-func (l *fakeLane) Offer() { l.offered(l) }
-func (l *fakeLane) Ask()   {}
+func (l *fakeLane) OnPermitOffered()    { l.offered(l) }
+func (l *fakeLane) OnReclaimRequested() {}
 
-func join(g *Ledger, p Pool, c Settings, offered func(*fakeLane)) *fakeLane {
+func join(g *Ledger, p PoolKey, c PoolLimits, offered func(*fakeLane)) *fakeLane {
 	l := &fakeLane{offered: offered}
-	l.Seat = g.Join(p, c, l)
+	l.LaneAccount = g.OpenLaneAccount(p, c, l)
 	return l
 }
 
@@ -38,16 +38,16 @@ func TestRandomUse(t *testing.T) {
 
 func useRandomly(t *testing.T, seed uint64, hasHeadroom bool) {
 	r, g := rand.New(rand.NewPCG(seed, 1)), NewLedger()
-	settings := func() Settings {
-		c := Settings{Size: 1 + r.IntN(4), Database: r.IntN(4), User: r.IntN(4), Server: r.IntN(6), DBName: fmt.Sprint(r.IntN(2))}
+	settings := func() PoolLimits {
+		c := PoolLimits{PoolSize: 1 + r.IntN(4), MaxDBConns: r.IntN(4), MaxUserConns: r.IntN(4), MaxServerConns: r.IntN(6), DBName: fmt.Sprint(r.IntN(2))}
 		if hasHeadroom {
-			c.Database, c.User, c.Server, c.Quick = 3*c.Database, 3*c.User, 3*c.Server, min(r.IntN(8), 2)
+			c.MaxDBConns, c.MaxUserConns, c.MaxServerConns, c.QuickPoolSize = 3*c.MaxDBConns, 3*c.MaxUserConns, 3*c.MaxServerConns, min(r.IntN(8), 2)
 		}
 		return c
 	}
 	var lanes []*fakeLane
 	for range 8 {
-		p := Pool{Database: fmt.Sprint(r.IntN(2)), User: fmt.Sprint(r.IntN(2)), Listens: r.IntN(8) == 0}
+		p := PoolKey{Database: fmt.Sprint(r.IntN(2)), User: fmt.Sprint(r.IntN(2)), IsListener: r.IntN(8) == 0}
 		lanes = append(lanes, join(g, p, settings(), func(*fakeLane) {}))
 	}
 	for step := range 400 {
@@ -62,11 +62,11 @@ func useRandomly(t *testing.T, seed uint64, hasHeadroom bool) {
 			l.act(r)
 		}
 		for lim, n := range usedByLanes(lanes) {
-			hasGrown := n > before[lim] && lim.scope != shownForDatabase // A reload moves connections there.
+			hasGrown := n > before[lim] && lim.scope != learnedDatabaseScope // A reload moves connections there.
 			switch {
 			case n != lim.used:
 				t.Fatalf("seed %d, step %d: %d permits are out, and %d counted", seed, step, n, lim.used)
-			case hasGrown && lim.excess() > 0 && n > lim.retained:
+			case hasGrown && lim.excess() > 0 && n > lim.retainedSize:
 				t.Fatalf("seed %d, step %d: %d permits under a limit of %d", seed, step, n, lim.size)
 			case !hasHeadroom && len(lim.queue) > 0 && lim.hasRoomFor(lim.queue[0]): // Headroom that is given up is served at the next tick.
 				t.Fatalf("seed %d, step %d: a seat waits beside a free place", seed, step)
@@ -78,9 +78,9 @@ func useRandomly(t *testing.T, seed uint64, hasHeadroom bool) {
 			l.Release()
 		}
 		for range l.extras {
-			l.ReleaseExtra()
+			l.ReleaseQuick()
 		}
-		l.Leave()
+		l.Close()
 	}
 	if len(g.servers) > 0 {
 		t.Fatalf("seed %d: a server is left", seed)
@@ -90,24 +90,24 @@ func useRandomly(t *testing.T, seed uint64, hasHeadroom bool) {
 func (l *fakeLane) act(r *rand.Rand) {
 	switch n := r.IntN(12); {
 	case n < 4:
-		if l.Acquire(Want{Demand: r.IntN(5), HasWaitedLong: r.IntN(2) == 0, NeedsLogin: r.IntN(8) == 0}) {
+		if l.Acquire(PermitRequest{Demand: r.IntN(5), HasWaitedLong: r.IntN(2) == 0, NeedsLogin: r.IntN(8) == 0}) {
 			l.held++
 		}
 	case n == 4:
-		l.Forgo()
+		l.StopWaiting()
 	case n == 5:
-		l.Decline()
+		l.DeclineOffer()
 	case n == 6:
 		time.Sleep(time.Duration(r.IntN(900)) * time.Millisecond)
-		l.Report(Usage{Demand: r.IntN(5), Unused: r.IntN(2)})
+		l.ReportUsage(LaneUsage{Demand: r.IntN(5), UnusedConns: r.IntN(2)})
 	case n == 7:
 		l.ledger.SetFleetLimits(nil, r.IntN(9)-1)
 	case l.held == 0:
-	case n == 8 && l.leaving < l.held:
-		l.Yield(Connection{Idle: IdleAfter})
+	case n == 8 && l.closingConns < l.held:
+		l.MustCloseForOthers(IdleConn{IdleFor: UnusedAfter})
 	default:
 		if n == 9 {
-			l.Refused(room.Limit{Database: []string{"", "db"}[r.IntN(2)]})
+			l.NoteTooManyConnections(connreserve.ConnectionLimit{Database: []string{"", "db"}[r.IntN(2)]})
 		}
 		l.held--
 		l.Release()
@@ -117,14 +117,14 @@ func (l *fakeLane) act(r *rand.Rand) {
 func (l *fakeLane) actOnExtras(r *rand.Rand) {
 	switch n := r.IntN(4); {
 	case n < 2:
-		if l.AcquireExtra(n == 0) {
+		if l.AcquireQuick(n == 0) {
 			l.extras++
 		}
 	case n == 2:
-		l.ForgoExtra()
+		l.StopWaitingForQuick()
 	case l.extras > 0:
 		l.extras--
-		l.ReleaseExtra()
+		l.ReleaseQuick()
 	}
 }
 
@@ -137,9 +137,9 @@ func usedByLanes(lanes []*fakeLane) map[*limit]int {
 				used[lim]++
 			}
 		}
-		for _, lim := range l.account.shared() {
+		for _, lim := range l.account.sharedLimits() {
 			used[lim] += l.extras
-			if l.extra.isOffered {
+			if l.quickWaiter.isOffered {
 				used[lim]++
 			}
 		}
@@ -149,7 +149,7 @@ func usedByLanes(lanes []*fakeLane) map[*limit]int {
 
 // Benchmark5000Pools has that many busy pools on 100 places. A division is the longest that the ledger is locked.
 func Benchmark5000Pools(b *testing.B) {
-	g, want := NewLedger(), Want{Demand: 1}
+	g, want := NewLedger(), PermitRequest{Demand: 1}
 	holders := make(chan *fakeLane, 100)
 	acquire := func(l *fakeLane) {
 		if l.Acquire(want) {
@@ -158,21 +158,21 @@ func Benchmark5000Pools(b *testing.B) {
 	}
 	for i := range 5000 {
 		name := fmt.Sprint(i)
-		acquire(join(g, Pool{Database: name}, Settings{Size: 1, Database: 10, Server: cap(holders), DBName: name}, acquire))
+		acquire(join(g, PoolKey{Database: name}, PoolLimits{PoolSize: 1, MaxDBConns: 10, MaxServerConns: cap(holders), DBName: name}, acquire))
 	}
 	b.Run("turn", func(b *testing.B) {
 		for b.Loop() {
 			l := <-holders
-			l.Report(Usage{Demand: 1})
-			l.Yield(Connection{Age: longestTurn})
+			l.ReportUsage(LaneUsage{Demand: 1})
+			l.MustCloseForOthers(IdleConn{Age: longestTimeSlice})
 			l.Release()
 			acquire(l)
 		}
 	})
 	b.Run("division", func(b *testing.B) {
 		for b.Loop() {
-			g.servers[""].divideAt = 0
-			g.Loads()
+			g.servers[""].sharesExpireAt = 0
+			g.LoadByHost()
 		}
 	})
 }

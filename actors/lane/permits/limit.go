@@ -3,64 +3,66 @@ package permits
 import (
 	"slices"
 
-	"fencepost/internal/mono"
+	"fencepost/internal/monotime"
 	"fencepost/internal/pgerr"
 )
 
-// scope is the kind of a limit. Shares are divided in this order, so narrow limits come before wide ones.
-type scope uint8
+// limitScope says what a connection limit applies to, such as a pool, a database or a server. The limits are divided into shares in the
+// order of these values, so narrow limits come before wide ones.
+type limitScope uint8
 
 const (
-	ofPool scope = iota
-	ofDatabase
-	ofUser
-	ofServer
-	ofListeners // one less than ofFleet
-	ofFleet
-	// The server has shown these by refusing a login (shown.go).
-	shownForDatabase
-	shownForRole
-	shownForServer
-	scopes
+	poolScope limitScope = iota
+	databaseScope
+	userScope
+	serverScope
+	listenerScope // counts only listeners; its size is one less than that of fleetScope
+	fleetScope
+	// These limits are learned when the server refuses a login (learnedlimit.go).
+	learnedDatabaseScope
+	learnedRoleScope
+	learnedServerScope
+	scopeCount
 )
 
-// settings are the names by which an operator knows the limits that pools share.
-var settings = [scopes]string{
-	ofDatabase:       "max_db_connections",
-	ofUser:           "max_user_connections",
-	ofServer:         "max_server_connections",
-	ofListeners:      "fleet_max_server_connections",
-	ofFleet:          "fleet_max_server_connections",
-	shownForDatabase: pgerr.LimitOfDatabase,
-	shownForRole:     pgerr.LimitOfRole,
-	shownForServer:   pgerr.LimitOfServer,
+// limitNames are the names by which an operator knows the limits that pools share.
+var limitNames = [scopeCount]string{
+	databaseScope:        "max_db_connections",
+	userScope:            "max_user_connections",
+	serverScope:          "max_server_connections",
+	listenerScope:        "fleet_max_server_connections",
+	fleetScope:           "fleet_max_server_connections",
+	learnedDatabaseScope: pgerr.DatabaseConnectionLimit,
+	learnedRoleScope:     pgerr.RoleConnectionLimit,
+	learnedServerScope:   pgerr.ServerConnectionLimit,
 }
 
-// limit is one limit on one server. Its queue is empty unless it is full, or has only its headroom left.
+// limit is one connection limit on one server. A slot is the room for one connection. Lanes wait in the limit's queue only while every slot
+// is used, reserved or part of the headroom, which is kept free of ordinary work.
 type limit struct {
-	server   *server
-	scope    scope
+	server   *serverLimits
+	scope    limitScope
 	name     string
-	accounts []*account // in the order in which they came, which breaks ties
+	accounts []*poolAccount // in the order in which they were added, which breaks ties
 
-	size    int // or NoLimit
-	reserve int // reserve_pool_size
-	used    int // permits that are handed out or offered
-	leaving int // of those, so many belong to connections that are being closed for others
-	kept    int // free places that are set aside; see Seat.keep
+	size          int // or NoLimit
+	reserve       int // reserve_pool_size
+	used          int // permits that are handed out or offered
+	closing       int // permits in used that are about to be released, for example because their connections are being closed
+	reservedSlots int // free slots that are set aside; see LaneAccount.reserveSlot
 
-	extras   int // permits of used that are for extra connections
-	tenancy  tenancy
-	retained int // see server.retainHeadroom
+	quickConns   int // permits in used that are for quick connections
+	poolStats    poolStats
+	retainedSize int // see serverLimits.retainHeadroom
 
-	queue   queue
-	waiting [ranks]int
-	askAt   mono.Time // when the holders may be asked again
-	shown   *shown    // nil unless the server has refused a login lately
+	queue         waitQueue
+	waitersByRank [rankCount]int
+	nextReclaimAt monotime.Time // when lanes may be asked again to close connections
+	learned       *learnedLimit // nil unless the server has refused a login lately
 }
 
 // limit finds or makes a limit that pools share.
-func (v *server) limit(of scope, name string) *limit {
+func (v *serverLimits) limit(of limitScope, name string) *limit {
 	if v.limits[of] == nil {
 		v.limits[of] = map[string]*limit{}
 	}
@@ -70,8 +72,8 @@ func (v *server) limit(of scope, name string) *limit {
 	return v.limits[of][name]
 }
 
-// remove takes an account off the limit, which is forgotten with its last one.
-func (l *limit) remove(a *account) {
+// remove takes an account off the limit. The limit is deleted with its last account.
+func (l *limit) remove(a *poolAccount) {
 	l.accounts = without(l.accounts, a)
 	if len(l.accounts) == 0 {
 		delete(l.server.limits[l.scope], l.name)
@@ -83,29 +85,30 @@ func without[T comparable](list []T, item T) []T {
 	return slices.Delete(list, at, at+1)
 }
 
-// places is the size that holds now.
-func (l *limit) places() int {
-	if l.scope == ofFleet && l.size > 0 {
-		return max(l.size, l.server.leastPlaces())
+// effectiveSize returns the size that is in force. It differs from size only for the fleet's limit. Unless that limit is 0, it is raised to
+// the number of slots that this member cannot give up (minSlots).
+func (l *limit) effectiveSize() int {
+	if l.scope == fleetScope && l.size > 0 {
+		return max(l.size, l.server.minSlots())
 	}
 	return l.size
 }
 
-func (l *limit) hasRoomFor(s *Seat) bool {
+func (l *limit) hasRoomFor(s *LaneAccount) bool {
 	if l.size == NoLimit {
 		return true
 	}
-	if s.isExtra {
-		return l.scope == ofPool || l.hasRoomForExtra(s)
+	if s.isQuickWaiter {
+		return l.scope == poolScope || l.hasRoomForQuick(s)
 	}
-	free := l.placesFor(s) - l.used - l.kept
-	if slices.Contains(s.kept, l) {
+	free := l.slotsFor(s) - l.used - l.reservedSlots
+	if slices.Contains(s.reservedAt, l) {
 		free++
 	}
-	if s.want.IsOverdue {
+	if s.request.MayUseReservePool {
 		free += l.reserve
-		// A client holds a pooled connection until its listener is connected. If such clients hold all places, none would ever be free.
-		if l.scope == ofFleet && s.account.pool.Listens {
+		// A client holds a pooled connection until its listener is connected. If such clients held all slots, none would ever become free.
+		if l.scope == fleetScope && s.account.pool.IsListener {
 			free++
 		}
 	}
@@ -117,20 +120,21 @@ func (l *limit) excess() int {
 	if l.size == NoLimit {
 		return 0
 	}
-	return max(l.used-l.places()-l.reserve, 0)
+	return max(l.used-l.effectiveSize()-l.reserve, 0)
 }
 
-// setSize must be followed by enforce.
+// setSize changes the limit's size. The caller must then call enforceLimits.
 func (l *limit) setSize(size int) {
 	if size != l.size {
-		l.size, l.askAt = size, 0
+		l.size = size
+		l.nextReclaimAt = 0
 	}
 }
 
-// enforce hands out the places that these limits have gained, and asks for those that they lack.
-func enforce(limits ...*limit) {
-	serve(limits...)
+// enforceLimits offers the free slots of the given limits to waiting lanes, and asks lanes to close connections where slots are lacking.
+func enforceLimits(limits ...*limit) {
+	offerFreeSlots(limits...)
 	for _, l := range limits {
-		l.ask()
+		l.requestReclaim()
 	}
 }

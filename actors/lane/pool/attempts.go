@@ -3,7 +3,7 @@ package pool
 import (
 	"time"
 
-	"fencepost/internal/mono"
+	"fencepost/internal/monotime"
 )
 
 // Answer is what a server said to a login that failed.
@@ -35,21 +35,21 @@ const (
 
 // attempts is what came of the last connects, and when the next may be.
 type attempts struct {
-	next     mono.Time // none before this
-	failures int       // failed in a row; those that failed together count once
-	refused  int       // … to which the server answered with an error: from busyEnough on, waiters are refused
-	denied   bool      // … that waiting does not change
-	setbacks int       // backends that were of no use after they had been opened, since one was
+	next     monotime.Time // none before this
+	failures int           // failed in a row; those that failed together count once
+	refused  int           // … to which the server answered with an error: from busyEnough on, waiters are refused
+	denied   bool          // … that waiting does not change
+	setbacks int           // backends that were of no use after they had been opened, since one was
 	// nextSpare is when backends may again be opened ahead of demand. A waiter does not wait for it.
-	nextSpare mono.Time
+	nextSpare monotime.Time
 }
 
-func (a *attempts) due(now mono.Time) bool { return now >= a.next }
+func (a *attempts) due(now monotime.Time) bool { return now >= a.next }
 
 // doubtful reports whether what is opened next may be of no use.
 func (a *attempts) doubtful() bool { return a.failures+a.setbacks > 0 }
 
-func (a *attempts) failed(now mono.Time, retryMax time.Duration, said Answer) {
+func (a *attempts) failed(now monotime.Time, retryMax time.Duration, said Answer) {
 	if said == Crowded {
 		said = Busy
 		if a.failures < crowdedEnough {
@@ -75,7 +75,7 @@ func (a *attempts) failed(now mono.Time, retryMax time.Duration, said Answer) {
 }
 
 // withheld notes a login that has not asked the server. Waiters would make the pool repeat it at once.
-func (a *attempts) withheld(now mono.Time, retryMax time.Duration, hasWaiters bool) {
+func (a *attempts) withheld(now monotime.Time, retryMax time.Duration, hasWaiters bool) {
 	a.nextSpare = now.Add(max(retryMax, setbackMax))
 	if hasWaiters {
 		a.next = max(a.next, now.Add(setbackMax))
@@ -89,7 +89,7 @@ func (a *attempts) succeeded() {
 	}
 }
 
-func (a *attempts) setback(now mono.Time, retryMax time.Duration) {
+func (a *attempts) setback(now monotime.Time, retryMax time.Duration) {
 	if a.due(now) {
 		a.next = now.Add(min(backOff(a.setbacks, retryMax), setbackMax))
 		a.setbacks++
@@ -106,12 +106,12 @@ func backOff(before int, most time.Duration) time.Duration {
 
 // Refuses reports whether the server has turned the last logins away and no connection is open that may become free: until
 // the next attempt no client needs to wait.
-func (m *Machine) Refuses(now mono.Time) bool {
+func (m *Machine) Refuses(now monotime.Time) bool {
 	return m.attempts.refused >= busyEnough && !m.attempts.due(now) && !m.paused && m.Failing()
 }
 
 // turnAway refuses who waits for a server that refuses.
-func (m *Machine) turnAway(now mono.Time) {
+func (m *Machine) turnAway(now monotime.Time) {
 	if m.attempts.refused < busyEnough || m.waiters.n == 0 {
 		return
 	}

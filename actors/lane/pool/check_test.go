@@ -3,11 +3,11 @@ package pool
 import (
 	"fmt"
 
-	"fencepost/internal/mono"
+	"fencepost/internal/monotime"
 )
 
 // Check says which of the machine's invariants does not hold; nil if all do.
-func (m *Machine) Check(now mono.Time) error {
+func (m *Machine) Check(now monotime.Time) error {
 	if err := m.checkSlots(); err != nil {
 		return err
 	}
@@ -76,7 +76,7 @@ func (m *Machine) checkSlots() error {
 	return nil
 }
 
-func (m *Machine) checkWaiters(now mono.Time) error {
+func (m *Machine) checkWaiters(now monotime.Time) error {
 	n := 0
 	var prev *Waiter
 	for w := m.waiters.first; w != nil; w = w.next {

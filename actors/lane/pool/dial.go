@@ -3,16 +3,16 @@ package pool
 import (
 	"time"
 
-	"fencepost/internal/mono"
+	"fencepost/internal/monotime"
 )
 
 // wanted is how many backends should be opened now.
-func (m *Machine) wanted(now mono.Time) int {
+func (m *Machine) wanted(now monotime.Time) int {
 	if m.paused || m.cfg.NoHost || !m.attempts.due(now) {
 		return 0
 	}
 	n := 0
-	if w := m.waiters.n - m.counts[Dialling] - len(m.idle) - m.lent(now); w > 0 {
+	if w := m.waiters.n - m.counts[Dialling] - len(m.idle) - m.dueBackFromLoan(now); w > 0 {
 		n = w
 	}
 	keep := m.warm
@@ -33,7 +33,7 @@ func (m *Machine) wanted(now mono.Time) int {
 }
 
 // dial opens backends as far as permits go, asks for the permits that are missing, and returns those it cannot use.
-func (m *Machine) dial(now mono.Time) {
+func (m *Machine) dial(now monotime.Time) {
 	n := m.wanted(now)
 	spare := m.permits - len(m.slots)
 	for ; n > 0 && spare > 0; n, spare = n-1, spare-1 {
@@ -48,7 +48,7 @@ func (m *Machine) dial(now mono.Time) {
 	}
 }
 
-func (m *Machine) openSlot(now mono.Time) *Slot {
+func (m *Machine) openSlot(now monotime.Time) *Slot {
 	m.seq++
 	s := &Slot{state: Dialling, since: now, index: len(m.slots), lifeShare: m.seq*61%201 - 100}
 	m.slots = append(m.slots, s)
@@ -57,7 +57,7 @@ func (m *Machine) openSlot(now mono.Time) *Slot {
 	return s
 }
 
-func (m *Machine) dialFailed(now mono.Time, s *Slot, a Answer) {
+func (m *Machine) dialFailed(now monotime.Time, s *Slot, a Answer) {
 	if !m.mine(s) {
 		return
 	}
@@ -82,7 +82,7 @@ func (m *Machine) dialFailed(now mono.Time, s *Slot, a Answer) {
 }
 
 // tick refuses waiters whose time is over, closes backends that were idle or alive too long, and retries connects.
-func (m *Machine) tick(now mono.Time) {
+func (m *Machine) tick(now monotime.Time) {
 	for w := m.waiters.first; w != nil; {
 		next := w.next
 		if w.Deadline != 0 && now >= w.Deadline {
@@ -104,20 +104,20 @@ func (m *Machine) tick(now mono.Time) {
 			i++
 		}
 	}
-	m.expireExtras(now)
+	m.expireQuickConns(now)
 	m.dial(now)
 	m.turnAway(now)
 }
 
 // tooOld applies the lifetime.
-func (m *Machine) tooOld(now mono.Time, s *Slot) bool {
+func (m *Machine) tooOld(now monotime.Time, s *Slot) bool {
 	isYoung := now.Sub(s.opened) < m.cfg.Lifetime>>1 // whatever its jitter
 	return !isYoung && m.isDueForClose(now, s)
 }
 
 // isDueForClose keeps closes for age at least Lifetime/PoolSize apart, as PgBouncer does, so that backends opened in one burst do not
 // all end in one.
-func (m *Machine) isDueForClose(now mono.Time, s *Slot) bool {
+func (m *Machine) isDueForClose(now monotime.Time, s *Slot) bool {
 	if m.cfg.Lifetime <= 0 || now.Sub(s.opened) < jitter(m.cfg.Lifetime, s.lifeShare) {
 		return false
 	}
@@ -129,7 +129,7 @@ func jitter(d time.Duration, share int64) time.Duration {
 	return d - d/2000*time.Duration(share+100)
 }
 
-func (m *Machine) configure(now mono.Time, cfg Config) {
+func (m *Machine) configure(now monotime.Time, cfg Config) {
 	if cfg.Concurrency < 1 {
 		cfg.Concurrency = 1
 	}

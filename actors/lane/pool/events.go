@@ -6,7 +6,7 @@ type Event interface{ event() }
 type (
 	// Checkout puts a waiter in the queue; answered by Grant or Refuse, unless abandoned.
 	Checkout struct{ Waiter *Waiter }
-	// Return is the Checkin of a backend from Machine.Lend.
+	// Return is the Checkin of a backend from Machine.LendForInternalQuery.
 	Return Checkin
 	// Warm sets how many backends are to be open even without waiters, besides Config.MinSize.
 	Warm struct{ N int }

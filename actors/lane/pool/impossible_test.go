@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"fencepost/internal/mono"
+	"fencepost/internal/monotime"
 	"fencepost/test/kit/script"
 )
 
@@ -90,7 +90,7 @@ func (w *world) picture() string {
 
 // foreignSlots makes a slot in every state of another machine.
 func foreignSlots() (all []*Slot) {
-	now := mono.Of(script.Start)
+	now := monotime.FromTime(script.Start)
 	m := New(Config{Concurrency: 8})
 	for range 5 {
 		m.Checkout(now, &Waiter{})

@@ -13,29 +13,29 @@
 // Invariants, checked by Check: a backend has one holder; idle + leased + cleaning + dialling + closing are all the slots
 // there are and never more than the permits held; the queue is empty while a backend is idle and the pool is not paused; each
 // Waiter gets exactly one Grant or Refuse unless it was abandoned; waiters are served in the order they came, but that up to
-// MaxOvertaken later ones may go first, whose Settings the backend has. An Order and extra backends (extras.go) are the exceptions.
+// MaxTimesOvertaken later ones may go first, whose Settings the backend has. An Order and extra backends (quickconns.go) are the exceptions.
 package pool
 
 import (
 	"time"
 
 	"fencepost/internal/cacheline"
-	"fencepost/internal/mono"
+	"fencepost/internal/monotime"
 )
 
 // Waiter is one checkout in the queue. Its memory belongs to the caller, who must not touch it between Checkout and the
 // Grant, Refuse or Abandon that ends it.
 type Waiter struct {
-	Owner    any       // whatever the lane needs to answer
-	Req      uint64    // the holder's request id
-	Enqueued mono.Time // when the client's message came
-	Deadline mono.Time // zero: none
+	Owner    any           // whatever the lane needs to answer
+	Req      uint64        // the holder's request id
+	Enqueued monotime.Time // when the client's message came
+	Deadline monotime.Time // zero: none
 	// Turn is its place in the order of the lane: a returning waiter stands before all with a higher one.
 	Turn uint64
 	// Prefers is the ID of the backend that it gets if that is idle; 0: none.
 	Prefers uint64
 	// Settings are those that it will give its backend.
-	Settings Settings
+	Settings SettingsKey
 
 	prev, next *Waiter
 	queued     bool
@@ -67,12 +67,12 @@ type Slot struct {
 	ID    uint64 // set by the lane, for Waiter.Prefers
 
 	state     State
-	opened    mono.Time // login finished
-	since     mono.Time // entered the present state
-	retire    Why       // to be closed instead of becoming idle again; 0: not
-	lifeShare int64     // -100..100: where in the jitter of lifetime and idle timeout this backend stands
-	index     int       // in Machine.slots
-	settings  Settings  // of its last waiter
+	opened    monotime.Time // login finished
+	since     monotime.Time // entered the present state
+	retire    Why           // to be closed instead of becoming idle again; 0: not
+	lifeShare int64         // -100..100: where in the jitter of lifetime and idle timeout this backend stands
+	index     int           // in Machine.slots
+	settings  SettingsKey   // of its last waiter
 	isExtra   bool
 }
 
@@ -80,7 +80,7 @@ type Slot struct {
 func (s *Slot) State() State { return s.state }
 
 // Since is when the backend entered its state.
-func (s *Slot) Since() mono.Time { return s.since }
+func (s *Slot) Since() monotime.Time { return s.since }
 
 // Retiring reports whether the backend will be closed instead of being granted again.
 func (s *Slot) Retiring() bool { return s.retire != 0 }
@@ -120,12 +120,12 @@ type Machine struct {
 	Elsewhere Elsewhere
 
 	// Order is nil unless the pool is congested.
-	Order Order
+	Order WaiterPicker
 
 	retiring int // slots that are marked so
 	extras   int // likewise
 
-	loan loan
+	loan internalLoan
 
 	cfg     Config
 	waiters list
@@ -138,7 +138,7 @@ type Machine struct {
 	paused   bool
 	draining bool
 	attempts attempts
-	lastLife mono.Time // last close for age
+	lastLife monotime.Time // last close for age
 	seq      int64
 	effects  []Effect
 }
@@ -148,7 +148,7 @@ func New(cfg Config) *Machine {
 	if cfg.Concurrency < 1 {
 		cfg.Concurrency = 1
 	}
-	return cacheline.New(Machine{cfg: cfg, idle: cacheline.NewList[*Slot](), effects: cacheline.NewList[Effect]()})
+	return cacheline.NewPadded(Machine{cfg: cfg, idle: cacheline.NewAlignedSlice[*Slot](), effects: cacheline.NewAlignedSlice[Effect]()})
 }
 
 // Count is the number of backends in a state.
@@ -161,7 +161,7 @@ func (m *Machine) Size() int { return len(m.slots) }
 func (m *Machine) Waiting() int { return m.waiters.n }
 
 // OldestWait is when the first waiter came; zero for an empty queue.
-func (m *Machine) OldestWait() mono.Time {
+func (m *Machine) OldestWait() monotime.Time {
 	if m.waiters.first == nil {
 		return 0
 	}
@@ -244,7 +244,7 @@ func (m *Machine) Shut() []*Waiter {
 	return all
 }
 
-func (m *Machine) enter(s *Slot, st State, now mono.Time) {
+func (m *Machine) enter(s *Slot, st State, now monotime.Time) {
 	m.counts[s.state]--
 	m.counts[st]++
 	s.state, s.since = st, now

@@ -5,13 +5,13 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/internal/mono"
+	"fencepost/internal/monotime"
 	"fencepost/test/kit/script"
 )
 
-func opened(t *testing.T, cfg Config, n int) (*Machine, []*Slot, mono.Time) {
+func opened(t *testing.T, cfg Config, n int) (*Machine, []*Slot, monotime.Time) {
 	t.Helper()
-	now := mono.Of(script.Start)
+	now := monotime.FromTime(script.Start)
 	m := New(cfg)
 	m.Step(now, Warm{n})
 	var slots []*Slot
@@ -64,7 +64,7 @@ func TestCheckoutAllocatesNothing(t *testing.T) {
 
 func TestOldestWait(t *testing.T) {
 	m := New(Config{})
-	now := mono.Of(script.Start)
+	now := monotime.FromTime(script.Start)
 	if m.OldestWait() != 0 {
 		t.Error("nobody waits, and somebody has for a while")
 	}
@@ -83,7 +83,7 @@ func TestOldestWait(t *testing.T) {
 // A lane that ends answers everybody who waits, in order.
 func TestShut(t *testing.T) {
 	m := New(Config{})
-	now := mono.Of(script.Start)
+	now := monotime.FromTime(script.Start)
 	want := []*Waiter{{}, {}, {}}
 	for _, w := range want {
 		m.Checkout(now, w)
@@ -98,7 +98,7 @@ func TestShut(t *testing.T) {
 
 // Failing says that nothing is open and the last connect failed: what a waiter at its deadline is told.
 func TestFailing(t *testing.T) {
-	now := mono.Of(script.Start)
+	now := monotime.FromTime(script.Start)
 	m := New(Config{Concurrency: 8})
 	m.Checkout(now, &Waiter{})
 	m.Checkout(now, &Waiter{})

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/internal/mono"
+	"fencepost/internal/monotime"
 	"fencepost/test/kit/script"
 )
 
@@ -18,7 +18,7 @@ import (
 type world struct {
 	m    *Machine
 	rand *rand.Rand
-	now  mono.Time
+	now  monotime.Time
 	log  []string
 
 	queue   []*Waiter // who waits, in the order in which they must be served
@@ -45,7 +45,7 @@ type world struct {
 }
 
 func newWorld(seed uint64) *world {
-	w := &world{rand: rand.New(rand.NewPCG(seed, 7)), now: mono.Of(script.Start),
+	w := &world{rand: rand.New(rand.NewPCG(seed, 7)), now: monotime.FromTime(script.Start),
 		slots: map[*Slot]State{}, holders: map[*Slot]*Waiter{}, names: map[*Slot]int{}}
 	w.limit = 1 + w.rand.IntN(8)
 	w.m = New(w.config())

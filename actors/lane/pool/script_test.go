@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"fencepost/internal/mono"
+	"fencepost/internal/monotime"
 	"fencepost/test/kit/script"
 )
 
@@ -82,7 +82,7 @@ func (s *scene) line(t *testing.T, line string) string {
 		effects = []string{"-"}
 	}
 	text := strings.Join(effects, ", ")
-	if err := s.m.Check(mono.Of(s.Now)); err != nil {
+	if err := s.m.Check(monotime.FromTime(s.Now)); err != nil {
 		text += "\nINVARIANT: " + err.Error()
 	}
 	return text
@@ -107,13 +107,13 @@ func (s *scene) step(w *script.Words) []Effect {
 			s.waiters[name] = x
 		}
 		s.turn++
-		x.Enqueued, x.Turn = mono.Of(s.Now), s.turn
+		x.Enqueued, x.Turn = monotime.FromTime(s.Now), s.turn
 		if limit := w.NextDuration(); limit > 0 {
-			x.Deadline = mono.Of(s.Now).Add(limit)
+			x.Deadline = monotime.FromTime(s.Now).Add(limit)
 		}
-		return s.m.Checkout(mono.Of(s.Now), x)
+		return s.m.Checkout(monotime.FromTime(s.Now), x)
 	case "checkin":
-		return s.m.Checkin(mono.Of(s.Now), slot(), map[string]Condition{"clean": Clean, "dirty": Dirty, "broken": Broken}[w.Next()])
+		return s.m.Checkin(monotime.FromTime(s.Now), slot(), map[string]Condition{"clean": Clean, "dirty": Dirty, "broken": Broken}[w.Next()])
 	case "withdraw":
 		names := w.All()
 		s.m.Withdraw(func(x *Waiter) bool { return slices.Contains(names, x.Owner.(string)) })
@@ -148,7 +148,7 @@ func (s *scene) step(w *script.Words) []Effect {
 	default:
 		ev = map[string]Event{"tick": Tick{}, "pause": Pause{}, "resume": Resume{}, "reconnect": Reconnect{}, "drain": Drain{}, "kick": Kick{}, "abort": Abort{}, "setback": Setback{}}[w.Verb]
 	}
-	return s.m.Step(mono.Of(s.Now), ev)
+	return s.m.Step(monotime.FromTime(s.Now), ev)
 }
 
 func (s *scene) effect(e Effect) string {

@@ -1,23 +1,23 @@
 package pool
 
-import "fencepost/internal/mono"
+import "fencepost/internal/monotime"
 
 // Checkout is Step(Checkout{w}) without the allocation of the event: it runs once a transaction.
-func (m *Machine) Checkout(now mono.Time, w *Waiter) []Effect {
+func (m *Machine) Checkout(now monotime.Time, w *Waiter) []Effect {
 	m.effects = m.effects[:0]
 	m.checkout(now, w)
 	return m.effects
 }
 
 // Checkin is Step(Checkin{s, c}) without the allocation of the event: it runs once a transaction.
-func (m *Machine) Checkin(now mono.Time, s *Slot, c Condition) []Effect {
+func (m *Machine) Checkin(now monotime.Time, s *Slot, c Condition) []Effect {
 	m.effects = m.effects[:0]
 	m.checkin(now, s, c)
 	return m.effects
 }
 
 // Step feeds one event to the machine and returns what is to be done, in order. The slice is valid until the next Step.
-func (m *Machine) Step(now mono.Time, ev Event) []Effect {
+func (m *Machine) Step(now monotime.Time, ev Event) []Effect {
 	m.effects = m.effects[:0]
 	switch e := ev.(type) {
 	case Checkout:
@@ -76,9 +76,9 @@ func (m *Machine) Step(now mono.Time, ev Event) []Effect {
 	case Arrived:
 		arrived(m, now, e.Slot)
 	case OpenExtra:
-		m.openExtra(now)
+		m.openQuickConn(now)
 	case GrantExtra:
-		m.grantExtra(now, e.Slot, e.Waiter)
+		m.grantQuickConn(now, e.Slot, e.Waiter)
 	case LoggedIn:
 		m.attempts.refused = 0
 	case Setback:
@@ -96,7 +96,7 @@ func (m *Machine) bug() {
 	m.emit(Effect{Kind: Bug})
 }
 
-func (m *Machine) checkout(now mono.Time, w *Waiter) {
+func (m *Machine) checkout(now monotime.Time, w *Waiter) {
 	if w.queued {
 		m.bug()
 		return
@@ -114,7 +114,7 @@ func (m *Machine) checkout(now mono.Time, w *Waiter) {
 }
 
 // serve grants idle backends to waiters in order and opens what is missing.
-func (m *Machine) serve(now mono.Time) {
+func (m *Machine) serve(now monotime.Time) {
 	for m.waiters.n > 0 && len(m.idle) > 0 && !m.paused {
 		w := m.waiters.pop()
 		m.grant(now, m.popIdle(w.Prefers), w)
@@ -147,13 +147,13 @@ func (m *Machine) popIdle(preferred uint64) *Slot {
 	return s
 }
 
-func (m *Machine) grant(now mono.Time, s *Slot, w *Waiter) {
+func (m *Machine) grant(now monotime.Time, s *Slot, w *Waiter) {
 	s.settings = w.Settings
 	m.enter(s, Leased, now)
 	m.emit(Effect{Kind: Grant, Slot: s, Waiter: w})
 }
 
-func (m *Machine) checkin(now mono.Time, s *Slot, c Condition) {
+func (m *Machine) checkin(now monotime.Time, s *Slot, c Condition) {
 	if !m.mine(s) || s.state == Closing {
 		return
 	}
@@ -176,7 +176,7 @@ func (m *Machine) checkin(now mono.Time, s *Slot, c Condition) {
 	}
 }
 
-func (m *Machine) rejoin(now mono.Time, w *Waiter) {
+func (m *Machine) rejoin(now monotime.Time, w *Waiter) {
 	if w.queued {
 		m.bug()
 		return
@@ -185,7 +185,7 @@ func (m *Machine) rejoin(now mono.Time, w *Waiter) {
 	m.serve(now)
 }
 
-func (m *Machine) abort(now mono.Time) {
+func (m *Machine) abort(now monotime.Time) {
 	for _, s := range m.slots {
 		if s.state == Dialling {
 			m.close(now, s, WhyRetired)
@@ -195,7 +195,7 @@ func (m *Machine) abort(now mono.Time) {
 }
 
 // rest takes back a clean backend: to the next waiter, to the idle ones, or closed if it is due.
-func (m *Machine) rest(now mono.Time, s *Slot) {
+func (m *Machine) rest(now monotime.Time, s *Slot) {
 	switch {
 	case s.retire != 0:
 		m.close(now, s, s.retire)
@@ -208,9 +208,9 @@ func (m *Machine) rest(now mono.Time, s *Slot) {
 		m.close(now, s, WhyLifetime)
 		m.dial(now)
 	case s.isExtra:
-		m.restExtra(now, s)
+		m.idleQuickConn(now, s)
 	case m.waiters.n > 0 && len(m.idle) == 0:
-		m.grant(now, s, nextFor(m, now, s))
+		m.grant(now, s, takeNextWaiter(m, now, s))
 	default:
 		m.enter(s, Idle, now)
 		m.idle = append(m.idle, s)
@@ -220,7 +220,7 @@ func (m *Machine) rest(now mono.Time, s *Slot) {
 	}
 }
 
-func (m *Machine) opened(now mono.Time, s *Slot) {
+func (m *Machine) opened(now monotime.Time, s *Slot) {
 	if !m.mine(s) || s.state == Closing {
 		return
 	}
@@ -236,7 +236,7 @@ func (m *Machine) opened(now mono.Time, s *Slot) {
 	}
 }
 
-func (m *Machine) cleaned(now mono.Time, s *Slot) {
+func (m *Machine) cleaned(now monotime.Time, s *Slot) {
 	switch {
 	case !m.mine(s) || s.state == Closing:
 	case s.state != Cleaning:
@@ -247,7 +247,7 @@ func (m *Machine) cleaned(now mono.Time, s *Slot) {
 }
 
 // close asks for a backend's end; the slot is kept, and counted, until Lost says that it is gone.
-func (m *Machine) close(now mono.Time, s *Slot, why Why) {
+func (m *Machine) close(now monotime.Time, s *Slot, why Why) {
 	if s.state == Idle {
 		m.dropIdle(s)
 	}
@@ -255,7 +255,7 @@ func (m *Machine) close(now mono.Time, s *Slot, why Why) {
 	m.emit(Effect{Kind: Close, Slot: s, Why: why})
 }
 
-func (m *Machine) lost(now mono.Time, s *Slot) {
+func (m *Machine) lost(now monotime.Time, s *Slot) {
 	if !m.mine(s) {
 		return
 	}
@@ -275,7 +275,7 @@ func left(m *Machine, s *Slot) {
 	m.remove(s)
 }
 
-func arrived(m *Machine, now mono.Time, s *Slot) {
+func arrived(m *Machine, now monotime.Time, s *Slot) {
 	if m.mine(s) {
 		m.bug()
 		return
@@ -308,7 +308,7 @@ func (m *Machine) remove(s *Slot) {
 		m.extras--
 	}
 	if s == m.loan.slot {
-		m.loan = loan{}
+		m.loan = internalLoan{}
 	}
 	m.counts[s.state]--
 	s.state = 0
@@ -329,17 +329,17 @@ func (m *Machine) dropIdle(s *Slot) {
 	}
 }
 
-func (m *Machine) closeIdle(now mono.Time, why Why) {
+func (m *Machine) closeIdle(now monotime.Time, why Why) {
 	for len(m.idle) > 0 {
 		m.close(now, m.idle[0], why)
 	}
-	for s := m.IdleExtra(); s != nil; s = m.IdleExtra() {
+	for s := m.IdleQuickConn(); s != nil; s = m.IdleQuickConn() {
 		m.close(now, s, why)
 	}
 }
 
 // reconnect retires every backend: idle ones are closed now, the others when they come to rest.
-func (m *Machine) reconnect(now mono.Time) {
+func (m *Machine) reconnect(now monotime.Time) {
 	m.closeIdle(now, WhyRetired)
 	for _, s := range m.slots {
 		if s.state != Closing {
@@ -350,7 +350,7 @@ func (m *Machine) reconnect(now mono.Time) {
 }
 
 // retire is reconnect for one backend.
-func (m *Machine) retire(now mono.Time, s *Slot, why Why) {
+func (m *Machine) retire(now monotime.Time, s *Slot, why Why) {
 	switch {
 	case !m.mine(s) || s.state == Closing:
 	case s.state == Idle:
@@ -369,7 +369,7 @@ func markRetiring(m *Machine, s *Slot, why Why) {
 }
 
 // freePermit closes the backend idle longest.
-func (m *Machine) freePermit(now mono.Time) {
+func (m *Machine) freePermit(now monotime.Time) {
 	if len(m.idle) > 0 && m.waiters.n == 0 {
 		m.close(now, m.idle[0], WhyYielded)
 	}

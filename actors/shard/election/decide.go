@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"fencepost/actors/shard/known"
+	"fencepost/actors/shard/shardstate"
 	"fencepost/internal/role"
 )
 
@@ -21,7 +21,7 @@ func (m *Machine) objection(h *host) string {
 func unfit(m *Machine, h *host) string {
 	o := h.rec.Evidence()
 	switch s := h.rec.Strength(m.now, m.cfg.TTL); {
-	case !m.hosts.electable(h):
+	case !m.hosts.roleAllowsElection(h):
 		return "its configured role does not allow it to be the primary"
 	case s == role.Demoted, s == role.None:
 		return h.rec.Why(m.now, m.cfg.TTL)
@@ -29,17 +29,17 @@ func unfit(m *Machine, h *host) string {
 		return fmt.Sprintf("its system identifier is %d, and the shard's is not known yet", o.SystemID)
 	case o.SystemID != m.record.SystemID:
 		return fmt.Sprintf("its system identifier is %d, not %d", o.SystemID, m.record.SystemID)
-	case m.outnumberedBy() != 0:
+	case m.outnumberingSystemID() != 0:
 		return m.whyOutnumbered()
-	case m.MissedCutover():
+	case m.MissedClusterCutover():
 		return fmt.Sprintf("this member was absent when FORGET was run, and its fleet has since served another cluster, with system identifier %d",
-			m.standing.fleetCluster)
-	case m.isWithdrawn(copyOf(o)):
-		return whyWithdrawn
-	case o.Timeline < m.bar():
-		return fmt.Sprintf("its timeline %d is below the shard's floor, %d", o.Timeline, m.bar())
+			m.standing.fleetSystemID)
+	case m.isWithdrawn(serverIDOf(o)):
+		return withdrawnReason
+	case o.Timeline < m.effectiveFloor():
+		return fmt.Sprintf("its timeline %d is below the shard's floor, %d", o.Timeline, m.effectiveFloor())
 	}
-	return succeeded(m, h)
+	return whyReplaced(m, h)
 }
 
 // decide elects. That the highest timeline wins is the floor's doing: it rises to every timeline seen, so that all hosts
@@ -55,15 +55,15 @@ func (m *Machine) decide() {
 			m.view.Since.UTC().Format("15:04:05.000 UTC"), m.seats.fleet.Host)
 		m.emit(Outranked{m.elected.Host, why})
 		m.unseat(why)
-		m.record.Primary.Set(m.now, known.Primary{})
+		m.record.Primary.Set(m.now, shardstate.ElectedPrimary{})
 	}
-	if m.pardonLosers() {
-		m.raise()
+	if m.liftObsoleteBans() {
+		m.raiseFloor()
 		m.decide() // a withdrawn server may have raised the floor above the primary
 		return
 	}
-	m.watchPromotion()
-	waitsForFleet := m.awaitsFleet || m.readsBacklog() || m.standing.listensToFleet(m.now)
+	m.updatePendingPromotion()
+	waitsForFleet := m.awaitsFleet || m.isReadingFleetBacklog() || m.standing.isAwaitingFleetReport(m.now)
 	if m.Waiting() || waitsForFleet && m.elected == nil {
 		m.settleConflict(nil)
 		return
@@ -79,10 +79,10 @@ func (m *Machine) decide() {
 func (m *Machine) static() bool {
 	var first *host
 	for _, h := range m.hosts {
-		if h.votes() {
+		if h.canRaiseFloor() {
 			return false
 		}
-		if h.Role == Any && first == nil {
+		if h.Role == RoleAny && first == nil {
 			first = h
 		}
 	}
@@ -113,7 +113,7 @@ func (m *Machine) seat(h *host) {
 	switch {
 	case o.Verdict != role.ReadOnly:
 		why = fmt.Sprintf("%s is writable", h.Host)
-	case m.hosts.only(h):
+	case m.hosts.isOnlyServer(h):
 		why = fmt.Sprintf("%s, the shard's only server, has been read-only for %v", h.Host, m.cfg.UnhealthyAfter)
 	default:
 		why = fmt.Sprintf("all other hosts are standbys of %s, which has been read-only for %v", h.Host, m.cfg.LongestClientWait)
@@ -122,17 +122,18 @@ func (m *Machine) seat(h *host) {
 		why += fmt.Sprintf(" on timeline %d", o.Timeline)
 	}
 	m.elect(h, why)
-	m.accepted = Copy{}
-	m.barReplacedPrimary(copyOf(o))
-	m.contest.Settle(o.Timeline)
-	m.withdrawAbove(o.SystemID, o.Timeline)
+	m.accepted = WritableServerID{}
+	m.banReplacedPrimary(serverIDOf(o))
+	m.banStaleRivals(h)
+	m.contest.SettleOnTimeline(o.Timeline)
+	m.withdrawPromotionsAbove(o.SystemID, o.Timeline)
 }
 
 // challenge asks whether the elected host stays.
 func (m *Machine) challenge() {
 	proven := m.proven(m.elected)
 	if m.doubted(m.elected) {
-		switch successors := m.notWithheld(proven); {
+		switch successors := m.withoutHeldHosts(proven); {
 		case len(successors) > 0 && m.silent(m.elected):
 			m.yield(successors)
 		case m.disputed(m.elected):
@@ -156,7 +157,7 @@ func (m *Machine) contend(proven []*host) {
 	rivals = append([]*host{m.elected}, rivals...)
 	if !m.disputed(m.elected) {
 		for _, h := range rivals {
-			m.probe(h) // Their next answers show that the others are copies: see noteLosers.
+			m.probe(h) // Their next answers show that the others are copies: see banConcurrentWriters.
 		}
 	}
 	if both && m.cfg.TwoWriters == Refuse {
@@ -180,7 +181,7 @@ func (m *Machine) yield(rivals []*host) {
 	if m.seats.bars(m.now, m.cfg.SeatTTL(), rivals[0]) {
 		return // it would have to go again at once
 	}
-	if m.elected.gone {
+	if m.elected.leftDNS {
 		m.unseat("its address is gone, and another host is writable")
 	} else {
 		m.unseat(fmt.Sprintf("it has not responded for %v, and another host is writable", m.cfg.UnhealthyAfter))
@@ -191,7 +192,7 @@ func (m *Machine) yield(rivals []*host) {
 
 // silent reports whether the host's address left DNS, or nothing was heard from it for too long.
 func (m *Machine) silent(h *host) bool {
-	return h.gone || !m.now.Before(h.rec.Heard().Add(m.cfg.UnhealthyAfter))
+	return h.leftDNS || !m.now.Before(h.rec.Heard().Add(m.cfg.UnhealthyAfter))
 }
 
 // choose elects when nobody is elected.
@@ -205,14 +206,14 @@ func (m *Machine) choose() {
 		return
 	}
 	m.settleConflict(nil)
-	proven = m.notWithheld(proven)
+	proven = m.withoutHeldHosts(proven)
 	if len(proven) == 0 {
-		proven = m.notWithheld(m.fresh())
+		proven = m.withoutHeldHosts(m.fresh())
 	}
 	if !oneServer(proven) {
 		proven = nil
 	}
-	if h := m.route.among(m, proven); h != nil && !m.seats.bars(m.now, m.cfg.SeatTTL(), h) {
+	if h := m.route.choose(m, proven); h != nil && !m.seats.bars(m.now, m.cfg.SeatTTL(), h) {
 		m.seat(h)
 	}
 }
@@ -220,7 +221,7 @@ func (m *Machine) choose() {
 // favourite picks the one of several writable servers that has a claim to the seat: the fleet's primary, this member's last one, or
 // the only one that has not lost a conflict. It returns nil if there is none, or if that one is not proven.
 func (m *Machine) favourite(proven, rivals []*host) *host {
-	proven = m.notWithheld(proven)
+	proven = m.withoutHeldHosts(proven)
 	if m.seats.rules(m.now, m.cfg.SeatTTL()) {
 		proven = slices.DeleteFunc(proven, func(h *host) bool { return !m.isFleetPrimary(h.rec.Evidence()) })
 		rivals = proven
@@ -228,7 +229,7 @@ func (m *Machine) favourite(proven, rivals []*host) *host {
 	if last := m.lastPrimary(); slices.Contains(proven, last) {
 		return last
 	}
-	if len(proven) > 0 && oneServer(m.notWithheld(rivals)) {
+	if len(proven) > 0 && oneServer(m.withoutHeldHosts(rivals)) {
 		return proven[0]
 	}
 	return nil
@@ -238,9 +239,9 @@ func (m *Machine) favourite(proven, rivals []*host) *host {
 // process a host counts only while it answers with the cluster and the timeline that it had then.
 func (m *Machine) lastPrimary() *host {
 	if m.last != "" {
-		return m.find(m.last)
+		return m.findHost(m.last)
 	}
-	if h := m.find(m.primary().Host); h != nil && copyOf(h.rec.Evidence()) == m.primary() {
+	if h := m.findHost(m.lastElectedID().Host); h != nil && serverIDOf(h.rec.Evidence()) == m.lastElectedID() {
 		return h
 	}
 	return nil
@@ -271,7 +272,7 @@ func (m *Machine) fresh() (hosts []*host) {
 func (m *Machine) stillThere(proven []*host) []*host {
 	rivals := slices.Clone(proven)
 	for _, name := range m.conflict.Hosts {
-		h := m.find(name)
+		h := m.findHost(name)
 		if h == nil || slices.Contains(rivals, h) || m.objection(h) != "" || m.silent(h) {
 			continue
 		}

@@ -4,11 +4,11 @@
 //	(start, FORGET, a new host) --> waiting --all answered or failed, or first_wait has passed--> nobody
 //	nobody  --one server proven, or electable, to which there is no objection--> elected
 //	elected --objection: demoted, below the floor, another cluster, its role, no longer a host, FORGET, a source (see Sources)--> nobody
-//	elected --objection where timelines cannot decide: its name has moved, another was promoted (succession.go)--> nobody, or that one
+//	elected --objection where timelines cannot decide: its name has moved, another was promoted (replacedwithouttimeline.go)--> nobody, or that one
 //	elected --two servers proven on one timeline, on_two_writers = refuse--> nobody
 //	elected --another member of the fleet has had another server on its timeline for longer--> nobody, or that one
-//	elected --another cluster has the better claim, by this member's hosts or by its fleet (standing.go)--> nobody
-//	nobody  --a promoted server while the old primary takes writes (package hold), or a copy (losers.go)--> nobody: held
+//	elected --another cluster has the better claim, by this member's hosts or by its fleet (detectwrongcluster.go)--> nobody
+//	nobody  --a promoted server while the old primary takes writes (package promotionhold), or a copy (banrivalwriters.go)--> nobody: held
 //	elected --doubted, its address gone or silent for unhealthy_after, and one other server proven--> elected (that one)
 //	elected: proven --evidence expires, late, lost, failed, hint--> in doubt --proof asked for after that--> proven
 //
@@ -18,13 +18,13 @@
 // that is elected anew must be proven, or in doubt by no more than lateness or a hint; who is elected stays through any
 // doubt. Doubt takes nothing away, but every write grant then needs a fence, and each fence is evidence.
 //
-// A server with several addresses is elected at the one that it had last; if that refuses connects, the others wait first_wait for it (route.go).
+// A server with several addresses is elected at the one that it had last; if that refuses connects, the others wait first_wait for it (stickyaddress.go).
 //
 // Connections to one address may end at different servers. The newest one is believed: an answer on an older one that shows
 // another writer, or another server in another role, is no evidence.
 //
 // A shard's only server counts as writable once it has been read-only for unhealthy_after. So does a primary whose other hosts are all its
-// standbys, once it has been read-only for query_wait_timeout, unless a switchover is announced (readonly.go).
+// standbys, once it has been read-only for query_wait_timeout, unless a switchover is announced (toleratereadonlyprimary.go).
 //
 // The identifier is what all hosts that answer agree on. While they disagree nobody is elected.
 //
@@ -38,8 +38,8 @@ import (
 	"fmt"
 	"time"
 
-	"fencepost/actors/shard/hold"
-	"fencepost/actors/shard/known"
+	"fencepost/actors/shard/promotionhold"
+	"fencepost/actors/shard/shardstate"
 	"fencepost/internal/role"
 )
 
@@ -68,7 +68,7 @@ type Config struct {
 	UnhealthyAfter time.Duration // silence after which a doubted primary yields to another one on its timeline
 	FirstWait      time.Duration // how long the first election waits for hosts that have neither answered nor failed
 	TwoWriters     TwoWriters
-	OnPromotion    OnPromotion
+	OnPromotion    PromotionPolicy
 	SystemID       uint64 // of the shard's cluster (system_identifier); 0: learnt
 	// LongestClientWait is the longest query_wait_timeout of the shard's pools. Zero means that some clients wait without a limit.
 	LongestClientWait time.Duration
@@ -106,8 +106,8 @@ func (v View) String() string {
 // Machine is the election of one shard.
 type Machine struct {
 	cfg        Config
-	hosts      hosts
-	record     known.Record
+	hosts      shardHosts
+	record     shardstate.Record
 	seen       time.Time  // record.Floor.Seen by the monotonic clock
 	claim      FloorClaim // the highest one of other members about the cluster of floor
 	dissent    string     // which hosts belong to different clusters while the identifier is not known
@@ -121,20 +121,20 @@ type Machine struct {
 	inDoubt    bool      // Doubt was said of the elected host
 	conflict   Conflict
 	seats      seats
-	route      route
-	lineage    lineage
+	route      stickyAddress
+	lineage    primaryLineage
 	sources    *Sources
 
-	contest   hold.Contest
-	described hold.Shard // see shard
-	floorHost role.Host  // the first host that was seen out of recovery on this process's own floor
-	standing  standing
-	held      Held // as emitted last
+	contest   promotionhold.PendingPromotion
+	described promotionhold.ShardSnapshot // see shard
+	floorHost role.Host                   // the first host that was seen out of recovery on this process's own floor
+	standing  identityConfidence
+	held      WriteHoldStatus // as emitted last
 
 	// accepted is the server that an operator has chosen with ACCEPT, until the next election or FORGET.
-	accepted Copy
+	accepted WritableServerID
 	// replacement is set when a copy's bar is lifted, until the next election.
-	replacement replacement
+	replacement pendingReplacement
 	// standbysSinceWithdrawal are the start times of the servers that were seen in recovery while a server was withdrawn.
 	standbysSinceWithdrawal []time.Time
 
@@ -165,15 +165,15 @@ type Last struct {
 const WhyStarted = "started"
 
 // New starts an election that has learnt a record, as by Learnt. The effects of that come with those of the first Step.
-func New(now time.Time, cfg Config, hosts []HostConfig, record known.Record, last Last) *Machine {
+func New(now time.Time, cfg Config, hosts []HostConfig, record shardstate.Record, last Last) *Machine {
 	m := &Machine{cfg: cfg, view: last.View, now: now, sources: &Sources{}, started: now, askingSince: now}
 	// A shard that replaces another gets the answers on that one's connections, which may have been asked for before a FORGET.
-	m.began = known.Past(now, record.ForgetAt)
+	m.began = shardstate.ToProcessClock(now, record.ForgetAt)
 	if m.view.Since.IsZero() {
 		m.view.Since = now
 	}
-	m.replace(hosts)
-	m.learn(Learnt{Record: record, IsEarlier: true})
+	m.replaceHosts(hosts)
+	m.mergeRecord(Learnt{Record: record, IsEarlier: true})
 	m.reasons = nil
 	if last.View.Epoch > 0 {
 		m.began = now
@@ -190,11 +190,11 @@ func New(now time.Time, cfg Config, hosts []HostConfig, record known.Record, las
 
 // restore seats the primary of the last view again, in doubt.
 func (m *Machine) restore(last View) {
-	h := m.find(last.Elected)
+	h := m.findHost(last.Elected)
 	if h == nil || last.Evidence.Host != h.Host || last.Floor.Generation != m.record.Generation {
 		return
 	}
-	h.named = last.Evidence
+	h.lastIdentified = last.Evidence
 	h.rec.Observe(last.Evidence.Asked, m.cfg.TTL, last.Evidence)
 	h.rec.Doubt(m.now, "the shard was restarted")
 	h.rec.Hear(m.now)
@@ -212,7 +212,7 @@ func (m *Machine) Step(now time.Time, ev Event) []Effect {
 	m.settle()
 	m.apply(ev)
 	m.settle()
-	m.remember()
+	m.updateRecord()
 	effects := m.effects
 	m.effects = nil
 	return effects
@@ -227,7 +227,7 @@ func (m *Machine) apply(ev Event) {
 	case Late:
 		m.on(e.Host, "late probe", func(h *host) {
 			h.unansweredAt = m.now
-			h.noteAway(m.now)
+			h.markUnreachable(m.now)
 			m.lately = h.rec.Late(m.now, m.cfg.TTL) && h == m.elected
 		})
 	case Lost:
@@ -239,9 +239,9 @@ func (m *Machine) apply(ev Event) {
 	case Failed:
 		m.on(e.Host, "failure", func(h *host) {
 			mayStillAnswer := m.now.Before(m.retryUntil) || e.IsRejection && m.now.Before(m.waitUntil)
-			h.answered = h.answered || !mayStillAnswer
+			h.wasProbed = h.wasProbed || !mayStillAnswer
 			h.unansweredAt = m.at(e.At)
-			h.noteAway(m.at(e.At))
+			h.markUnreachable(m.at(e.At))
 			h.rec.Fail(m.at(e.At), e.Why)
 		})
 	case Heard:
@@ -249,44 +249,44 @@ func (m *Machine) apply(ev Event) {
 	case Hint:
 		m.on(e.Host, "hint", func(h *host) { h.rec.Doubt(m.at(e.At), e.Why) })
 	case AddressGone:
-		m.on(e.Host, "address", func(h *host) { h.gone = true; h.leave(m.now, h.Name) })
+		m.on(e.Host, "address", func(h *host) { h.leftDNS = true; h.addFormerName(m.now, h.Name) })
 	case AddressBack:
-		m.on(e.Host, "address", func(h *host) { h.gone = false; h.rejoin() })
+		m.on(e.Host, "address", func(h *host) { h.leftDNS = false; h.dropRegainedNames() })
 	case Hosts:
-		m.replace(e.List)
+		m.replaceHosts(e.List)
 	case Forget:
-		m.forget(e)
+		m.applyForget(e)
 	case TakeOver:
-		m.takeOver(e.Generation)
+		m.adoptGeneration(e.Generation)
 	case StoodStill:
 		m.stoodStill(e.For)
 		if e.HasPeers {
-			m.standing.wokeAt = m.now
+			m.standing.standstillEndedAt = m.now
 		}
 	case Seat:
 		m.seats.learn(e, m.elected)
 	case LacksCommits:
-		m.lacksCommits(e)
+		m.handleLacksCommits(e)
 	case PeerObjects:
-		m.peerObjects(e)
+		m.handlePeerObjection(e)
 	case FleetAgrees:
-		m.fleetAgrees()
+		m.handleFleetAgrees()
 	case AwaitFleet:
 		m.awaitsFleet = true
 	case FleetHeard:
 		m.awaitsFleet = false
 	case Accept:
-		m.accept(e.Host)
+		m.applyAccept(e.Host)
 	case Learnt:
-		m.learn(e)
+		m.mergeRecord(e)
 	case FloorClaim:
-		m.claimed(e)
+		m.applyFloorClaim(e)
 	case Configure:
 		m.configure(e.Config)
 	case Consult:
 		m.sources = e.Sources
 		m.sources.configure(e.Config)
-		m.sources.recall(m)
+		m.sources.restoreNotice(m)
 	case Told:
 		m.sources.told(m, e)
 	case SourceFailed:
@@ -316,7 +316,7 @@ func (m *Machine) at(t time.Time) time.Time {
 
 // on applies f to a host and says what that did to its evidence.
 func (m *Machine) on(name role.Host, what string, f func(*host)) {
-	h := m.find(name)
+	h := m.findHost(name)
 	if h == nil {
 		m.emit(Stale{name, what + " of a host that is not in the list"})
 		return
@@ -347,7 +347,7 @@ func (m *Machine) InDoubt() (why string, doubted bool) {
 
 // Proved is when what proves the elected host was asked for; false if nobody is elected or the host is in doubt.
 func (m *Machine) Proved() (asked time.Time, ok bool) {
-	if m.elected == nil || m.inDoubt || m.elected.Role == Any {
+	if m.elected == nil || m.inDoubt || m.elected.Role == RoleAny {
 		return time.Time{}, false
 	}
 	return m.elected.rec.Evidence().Asked, true

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/actors/shard/known"
+	"fencepost/actors/shard/shardstate"
 	"fencepost/internal/role"
 )
 
@@ -18,7 +18,7 @@ func seen(h role.Host, timeline uint32, ms int) Observed {
 
 // TestTimeStandsStill: a clock that is set back makes no evidence younger.
 func TestTimeStandsStill(t *testing.T) {
-	m := New(start, Defaults(), []HostConfig{{Host: "a"}}, known.Record{}, Last{})
+	m := New(start, Defaults(), []HostConfig{{Host: "a"}}, shardstate.Record{}, Last{})
 	m.Step(start.Add(time.Second), seen("a", 1, 999))
 	m.Step(start.Add(time.Hour), Tick{})
 	m.Step(start, Tick{})
@@ -36,7 +36,7 @@ func TestTimeStandsStill(t *testing.T) {
 
 // TestUnknownEvent: what is no event is told, and puts the elected host in doubt.
 func TestUnknownEvent(t *testing.T) {
-	m := New(start, Defaults(), []HostConfig{{Host: "a"}}, known.Record{}, Last{})
+	m := New(start, Defaults(), []HostConfig{{Host: "a"}}, shardstate.Record{}, Last{})
 	m.Step(start, Tick{})
 	effects := m.Step(start, nil)
 	if len(effects) != 1 || effects[0] != (Bug{"unknown event <nil>"}) {
@@ -51,7 +51,7 @@ func TestUnknownEvent(t *testing.T) {
 
 // TestSeatNotKept: a restart keeps no primary without its evidence, or of another generation.
 func TestSeatNotKept(t *testing.T) {
-	m := New(start, Defaults(), []HostConfig{{Host: "a"}}, known.Record{}, Last{})
+	m := New(start, Defaults(), []HostConfig{{Host: "a"}}, shardstate.Record{}, Last{})
 	m.Step(start.Add(time.Second), seen("a", 1, 999))
 	good := m.View()
 	for _, c := range []struct {
@@ -65,7 +65,7 @@ func TestSeatNotKept(t *testing.T) {
 		{"another generation", func(v View) View { return v }, role.Floor{SystemID: 7, Generation: 1}, ""},
 	} {
 		v := c.view(good)
-		m := New(start.Add(2*time.Second), Defaults(), []HostConfig{{Host: "a"}}, known.Learn(recordOf(c.floor), m.Record()), Last{View: v})
+		m := New(start.Add(2*time.Second), Defaults(), []HostConfig{{Host: "a"}}, shardstate.Reconcile(recordOf(c.floor), m.Record()), Last{View: v})
 		if got := m.View(); got.Elected != c.want || got.Epoch < v.Epoch || got.Elected == "" && got.Epoch == v.Epoch {
 			t.Errorf("%s: %v", c.rule, got)
 		}
@@ -85,7 +85,7 @@ func TestEventTimes(t *testing.T) {
 		{Refused{Host: "a", At: at(900)}, false}, {Refused{Host: "a", AfterLoss: true, At: at(900)}, false},
 		{Refused{Host: "a", Code: "53300", At: at(900)}, false}, {Refused{Host: "a", Code: "53300"}, true},
 	} {
-		m := New(start, Defaults(), []HostConfig{{Host: "a"}}, known.Record{}, Last{})
+		m := New(start, Defaults(), []HostConfig{{Host: "a"}}, shardstate.Record{}, Last{})
 		m.Step(at(1001), seen("a", 1, 1000))
 		m.Step(at(1020), c.ev)
 		if _, doubted := m.InDoubt(); doubted != c.doubted || m.View().Elected != "a" {
@@ -96,7 +96,7 @@ func TestEventTimes(t *testing.T) {
 
 func TestTexts(t *testing.T) {
 	for _, c := range []struct{ got, want string }{
-		{Auto.String(), "auto"}, {Primary.String(), "primary"}, {Replica.String(), "replica"}, {Any.String(), "any"}, {Role(9).String(), "invalid(9)"},
+		{RoleAuto.String(), "auto"}, {RolePrimary.String(), "primary"}, {RoleReplica.String(), "replica"}, {RoleAny.String(), "any"}, {HostRole(9).String(), "invalid(9)"},
 		{Sitting.String(), "sitting"}, {Refuse.String(), "refuse"}, {TwoWriters(9).String(), "invalid(9)"},
 		{View{Epoch: 3, Elected: "a", Floor: role.Floor{SystemID: 7, Generation: 1, Timeline: 2}}.String(), "epoch 3 elected a floor 7/1/2"},
 	} {

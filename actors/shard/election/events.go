@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"fencepost/actors/shard/hold"
-	"fencepost/actors/shard/known"
+	"fencepost/actors/shard/promotionhold"
+	"fencepost/actors/shard/shardstate"
 	"fencepost/internal/role"
 )
 
@@ -21,8 +21,8 @@ type (
 	// Observed is an answer of a host to a probe or a fence, or what a login showed.
 	Observed struct {
 		Observation role.Observation
-		Lossless    hold.Lossless // as known with this answer
-		IsPaused    bool          // writes wait for an operator's SWITCHOVER
+		Lossless    promotionhold.LosslessPromotions // as known with this answer
+		IsPaused    bool                             // writes wait for an operator's SWITCHOVER
 	}
 	// Late says that a probe has not been answered in time; its answer may still come.
 	Late struct{ Host role.Host }
@@ -89,7 +89,7 @@ type (
 	}
 	// Learnt is a record from a state file, an earlier shard or another process. It may come at any time, and more than once.
 	Learnt struct {
-		Record known.Record
+		Record shardstate.Record
 		// IsEarlier says that it is from before this election began, so that its choice of the cluster came first.
 		IsEarlier bool
 	}
@@ -120,8 +120,8 @@ type (
 	}
 	// PeerObjects is what another member has against a server that it saw writable at a time. It may be role.NoObjection.
 	PeerObjects struct {
-		Copy
-		Objection role.Objection
+		WritableServerID
+		Objection role.WriteRefusalReason
 		Member    string
 		At        time.Time
 		// Remembered says that the server did not answer that member at that time. The objection is an older one.
@@ -133,7 +133,7 @@ type (
 	AwaitFleet struct{}
 	// FleetHeard ends AwaitFleet: the other members have been heard, or the time for that is over.
 	FleetHeard struct{}
-	// Accept is an operator's word that the host is the right primary. It is dropped unless the host is among Machine.Acceptable.
+	// Accept is an operator's word that the host is the right primary. It is dropped unless the host is among Machine.HostsForAcceptCommand.
 	Accept struct{ Host role.Host }
 	// Configure replaces the settings.
 	Configure struct{ Config Config }
@@ -196,7 +196,7 @@ func (e Hosts) String() string       { return fmt.Sprintf("hosts %v", e.List) }
 func (e Forget) String() string      { return fmt.Sprintf("forget %d", e.Generation) }
 func (e TakeOver) String() string    { return fmt.Sprintf("take over %d", e.Generation) }
 func (e StoodStill) String() string  { return fmt.Sprintf("stood still for %v", e.For) }
-func (e Learnt) String() string      { return fmt.Sprintf("learnt: %s", e.Record.OwnFloor()) }
+func (e Learnt) String() string      { return fmt.Sprintf("learnt: %s", e.Record.FloorWithoutPeerClaims()) }
 func (e FloorClaim) String() string  { return fmt.Sprintf("floor claim %s: %s", e.Host, e.Floor) }
 func (e Seat) String() string {
 	return fmt.Sprintf("seat %q on timeline %d since %d", e.Host, e.Timeline, e.Tag)
@@ -259,10 +259,10 @@ type (
 	// ConflictOver ends Conflict.
 	ConflictOver struct{}
 	// HoldBegan says that writes wait although a server is writable, and why.
-	HoldBegan struct{ Held Held }
+	HoldBegan struct{ Held WriteHoldStatus }
 	// HoldOver says that the host is no longer the reason for that: it was elected or withdrawn, or it is gone.
 	HoldOver struct{ Host role.Host }
-	// Barred says that the host has become a known.Bar. Why begins with "it".
+	// Barred says that the host has become a shardstate.ElectionBan. Why begins with "it".
 	Barred struct {
 		Host role.Host
 		Why  string

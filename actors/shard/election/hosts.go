@@ -5,24 +5,24 @@ import (
 	"slices"
 	"time"
 
-	"fencepost/actors/shard/hold"
+	"fencepost/actors/shard/promotionhold"
 	"fencepost/internal/role"
 )
 
-// Role is what a host may be in the election.
-type Role uint8
+// HostRole is a host's configured role, which decides its part in the election.
+type HostRole uint8
 
 // The roles.
 const (
-	Auto    Role = iota // takes part
-	Primary             // the only one that may be elected (where several are named, one of them), still checked
-	Replica             // never elected, never raises the floor
-	Any                 // no check at all: not in the election, unless no host is Auto or Primary: then the first one is elected
+	RoleAuto    HostRole = iota // takes part in the election
+	RolePrimary                 // if a host has this role, only such hosts may be elected; they are still checked
+	RoleReplica                 // never elected, never raises the floor
+	RoleAny                     // its role is never checked; the first is elected only if no host has RoleAuto or RolePrimary
 )
 
 var roleNames = [...]string{"auto", "primary", "replica", "any"}
 
-func (r Role) String() string {
+func (r HostRole) String() string {
 	if int(r) < len(roleNames) {
 		return roleNames[r]
 	}
@@ -32,48 +32,49 @@ func (r Role) String() string {
 // HostConfig is a host of the shard.
 type HostConfig struct {
 	Host role.Host
-	Role Role
+	Role HostRole
 	Name string // as configured, for people; several hosts may have one name
 }
 
 func (h HostConfig) String() string { return fmt.Sprintf("%s %s", h.Host, h.Role) }
 
-// host is a host of the list with what is known about it.
+// host is one of the shard's hosts, with what the election knows about it.
 type host struct {
 	HostConfig
-	rec      role.Record
-	answered bool               // or failed, since it was added and since the last FORGET
-	gone     bool               // its address left DNS
-	named    role.Observation   // its last answer with an identifier, see name; Asked zero: none
-	foreign  bool               // its last answer was another cluster's
-	outs     []role.Observation // the last ones that showed a promotion to the highest timeline, of each cluster
+	rec            role.Record
+	wasProbed      bool               // a probe has finished or failed since the host was added and since the last Machine.askAnew
+	leftDNS        bool               // its address has disappeared from DNS
+	lastIdentified role.Observation   // its last answer with a system identifier; Asked is zero if there was none
+	isForeign      bool               // its last answer with a system identifier came from another cluster
+	promotions     []role.Observation // for each cluster, the last observation of a promotion to the highest timeline
 
-	refusedAt     time.Time   // when it last refused a connection because it is down, starting or stopping
-	unansweredAt  time.Time   // when a probe or a connect last got no answer
-	awaySince     time.Time   // the first of those refusals and failures since its last answer; zero: none
-	writableSince time.Time   // the first of its writable answers without a restart or a demotion in between
-	described     hold.Server // see Machine.server
-	past
+	refusedAt        time.Time            // when it last refused a connection because it is down, starting or stopping
+	unansweredAt     time.Time            // when a probe or a connect was last late, or failed other than by a refusal
+	unreachableSince time.Time            // the first refusal, failure or late probe since lastIdentified, or zero
+	writableSince    time.Time            // the first of its writable answers without a restart or a demotion in between
+	holdServer       promotionhold.Server // see Machine.holdServer
+	durableHostState
 }
 
-// past is what a host's record does not keep, and a standstill does not make void.
-type past struct {
-	flows      flows
-	names      []string // all that the list has for it
-	left       []departure
-	readOnly   time.Time // since when it has been so by its own settings; zero: it is not
-	standby    bool      // it has no timelines, and was in recovery when it last was not read-only …
-	promoted   bool      // … or has been writable since
-	overtaking overtaking
+// durableHostState is what the election knows about a host in addition to its role.Record. It stays valid after a standstill (a period in
+// which this process did not run) and, except for the field overtaking, after a FORGET.
+type durableHostState struct {
+	flows         flows
+	names         []string // all names under which the host is configured
+	formerNames   []formerName
+	readOnlySince time.Time // since when the server's own settings have made it read-only, or zero
+	wasStandby    bool      // it has no timelines, and its last answer other than read-only was in recovery
+	wasPromoted   bool      // it has answered as writable after wasStandby was set
+	overtaking    rivalPromotion
 
-	hold.History
-	sharedName bool // a name has led to it and to the primary at the same time
+	promotionhold.HostHistory
+	sharedNameWithPrimary bool // one name has resolved to this host and to the primary at the same time
 }
 
-// out is when the host was last seen out of recovery on the highest timeline of a cluster, or, in recovery, going over to it; Asked
-// zero: never.
-func (h *host) out(id uint64) role.Observation {
-	for _, o := range h.outs {
+// lastPromotion returns the last observation of the host on its highest timeline in the cluster with the system identifier id. The
+// observation shows the host either out of recovery, or as a standby that is switching to that timeline. Asked is zero if there is none.
+func (h *host) lastPromotion(id uint64) role.Observation {
+	for _, o := range h.promotions {
 		if o.SystemID == id {
 			return o
 		}
@@ -81,53 +82,54 @@ func (h *host) out(id uint64) role.Observation {
 	return role.Observation{}
 }
 
-// maxOuts is of how many clusters that is kept: while the shard's is not known, an address may lead to several.
-const maxOuts = 4
+// maxPromotionsPerHost is the number of clusters for which a host keeps its last promotion. While the shard's cluster is not known, one
+// address may lead to several clusters.
+const maxPromotionsPerHost = 4
 
-func (h *host) keepOut(o role.Observation) {
-	i := slices.IndexFunc(h.outs, func(p role.Observation) bool { return p.SystemID == o.SystemID })
+func (h *host) recordPromotion(o role.Observation) {
+	i := slices.IndexFunc(h.promotions, func(p role.Observation) bool { return p.SystemID == o.SystemID })
 	switch {
 	case i < 0:
-		h.outs = append(h.outs[max(0, len(h.outs)-maxOuts+1):len(h.outs):len(h.outs)], o)
-	case o.Timeline >= h.outs[i].Timeline:
-		h.outs[i] = o
+		h.promotions = append(h.promotions[max(0, len(h.promotions)-maxPromotionsPerHost+1):len(h.promotions):len(h.promotions)], o)
+	case o.Timeline >= h.promotions[i].Timeline:
+		h.promotions[i] = o
 	}
 }
 
-// noteAway keeps since when this member has not got through to the host.
-func (h *host) noteAway(at time.Time) {
-	if h.awaySince.IsZero() {
-		h.awaySince = at
+// markUnreachable records when this member first failed to reach the host. It keeps an earlier time.
+func (h *host) markUnreachable(at time.Time) {
+	if h.unreachableSince.IsZero() {
+		h.unreachableSince = at
 	}
 }
 
-// votes reports whether the host can be elected by its role or at least raises the floor.
-func (h *host) votes() bool { return h.Role == Auto || h.Role == Primary }
+// canRaiseFloor reports whether the host's role lets its observations raise the floor. Such a host need not be eligible for election.
+func (h *host) canRaiseFloor() bool { return h.Role == RoleAuto || h.Role == RolePrimary }
 
-// electable reports whether the role of a host lets it be elected.
-func (l hosts) electable(h *host) bool {
-	if h.Role == Auto {
-		return !slices.ContainsFunc(l, func(h *host) bool { return h.Role == Primary })
+// roleAllowsElection reports whether the role of a host lets it be elected.
+func (l shardHosts) roleAllowsElection(h *host) bool {
+	if h.Role == RoleAuto {
+		return !slices.ContainsFunc(l, func(h *host) bool { return h.Role == RolePrimary })
 	}
-	return h.Role == Primary
+	return h.Role == RolePrimary
 }
 
-// hosts are those of the list, in its order.
-type hosts []*host
+// shardHosts are the shard's hosts, in the configured order.
+type shardHosts []*host
 
-// members are the hosts that have a say.
-func (l hosts) members() (hosts []*host) {
+// roleChecked returns the hosts that take part in the election's checks, which are all but those with RoleAny.
+func (l shardHosts) roleChecked() (hosts []*host) {
 	for _, h := range l {
-		if h.Role != Any {
+		if h.Role != RoleAny {
 			hosts = append(hosts, h)
 		}
 	}
 	return hosts
 }
 
-func (m *Machine) find(name role.Host) *host { return find(m.hosts, name) }
+func (m *Machine) findHost(name role.Host) *host { return findHost(m.hosts, name) }
 
-func find(hosts []*host, name role.Host) *host {
+func findHost(hosts []*host, name role.Host) *host {
 	for _, h := range hosts {
 		if h.Host == name {
 			return h
@@ -136,36 +138,37 @@ func find(hosts []*host, name role.Host) *host {
 	return nil
 }
 
-// replace takes a new list of hosts in. Hosts that stay keep what is known about them. An address that is there twice,
-// under two names, is one host: a replica if it is one under either.
-func (m *Machine) replace(list []HostConfig) {
+// replaceHosts applies a new list of hosts. Hosts that stay keep what is known about them. An address that is listed twice, under two
+// names, is one host. That host is a replica if either entry says so.
+func (m *Machine) replaceHosts(list []HostConfig) {
 	var hosts, added []*host
 	if m.elected != nil {
-		defer m.elected.rename(m.now, m.elected.names)
+		defer m.elected.recordLostNames(m.now, m.elected.names)
 	}
 	for _, c := range list {
-		if twin := find(hosts, c.Host); twin != nil {
+		if twin := findHost(hosts, c.Host); twin != nil {
 			twin.names = append(twin.names, c.Name)
-			if c.Role == Replica {
-				twin.Role = Replica
+			if c.Role == RoleReplica {
+				twin.Role = RoleReplica
 			}
 			continue
 		}
-		h := m.find(c.Host)
-		if h == nil || h.Role == Any && c.Role != Any { // nobody had to ask it before
+		h := m.findHost(c.Host)
+		if h == nil || h.Role == RoleAny && c.Role != RoleAny { // A host with RoleAny never had to be probed, so it counts as new.
 			h = &host{}
 			added = append(added, h)
 		}
-		h.HostConfig, h.names = c, []string{c.Name}
+		h.HostConfig = c
+		h.names = []string{c.Name}
 		hosts = append(hosts, h)
 	}
 	m.hosts = hosts
 	for _, h := range hosts {
-		h.rejoin()
+		h.dropRegainedNames()
 	}
 	for _, h := range added {
-		if h.Role != Any {
-			m.wait(h)
+		if h.Role != RoleAny {
+			m.awaitNewHost(h)
 		}
 	}
 	if m.elected != nil && !slices.Contains(hosts, m.elected) {
@@ -173,9 +176,9 @@ func (m *Machine) replace(list []HostConfig) {
 	}
 }
 
-// wait lets the next election wait for a new host. A wait under way is not prolonged, or names that resolve to something
-// else every time could put elections off for ever.
-func (m *Machine) wait(h *host) {
+// awaitNewHost makes the next election wait for a new host's first probe. A wait that is under way is not prolonged. Otherwise names that
+// resolve to a different address every time could put elections off for ever.
+func (m *Machine) awaitNewHost(h *host) {
 	if !m.now.Before(m.waitUntil) {
 		m.waitUntil = m.now.Add(m.cfg.FirstWait)
 	}

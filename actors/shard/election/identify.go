@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"fencepost/actors/shard/known"
+	"fencepost/actors/shard/shardstate"
 	"fencepost/internal/role"
 )
 
@@ -13,7 +13,7 @@ import (
 // strangers, and what a stranger acknowledges is lost.
 //
 // It takes two servers, the only host of the shard, or a writable one. That one gets writes at once, so its word is final, too: a
-// host that says otherwise later is refused. Several that do stop the writes (standing.go).
+// host that says otherwise later is refused. Several that do stop the writes (detectwrongcluster.go).
 func (m *Machine) identify() {
 	if m.record.SystemID != 0 || m.Waiting() {
 		return
@@ -28,11 +28,11 @@ func (m *Machine) identify() {
 	case id == 0:
 	case servers > 1:
 		m.setIdentifier(id, "learnt from the hosts, which agree")
-	case len(m.hosts.members()) == 1:
-		m.standing.learnFromOneServer(m.hosts)
+	case len(m.hosts.roleChecked()) == 1:
+		m.standing.markUnconfirmed(m.hosts)
 		m.setIdentifier(id, "learnt from the hosts, which agree")
 	case writer != nil:
-		m.standing.learnFromOneServer(m.hosts)
+		m.standing.markUnconfirmed(m.hosts)
 		m.setIdentifier(id, fmt.Sprintf("learnt from %s, which is writable", writer.Host))
 	}
 }
@@ -48,11 +48,11 @@ func (m *Machine) configure(cfg Config) {
 	switch id := cfg.SystemID; {
 	case id == 0, id == m.record.SystemID:
 	case m.record.SystemID != 0:
-		m.record.Cluster = known.Cluster{SystemID: id}
-		m.restart(fmt.Sprintf("the system identifier was set to %d", id))
+		m.record.ClusterState = shardstate.ClusterState{SystemID: id}
+		m.resetEvidence(fmt.Sprintf("the system identifier was set to %d", id))
 	default:
 		m.setIdentifier(id, "was set")
-		for _, h := range m.hosts.members() {
+		for _, h := range m.hosts.roleChecked() {
 			if last := h.rec.Last(); last.SystemID != 0 && last.SystemID != id {
 				m.on(h.Host, "", func(h *host) { m.refuseForeign(h, last) })
 			}
@@ -63,18 +63,18 @@ func (m *Machine) configure(cfg Config) {
 // Named appends each host's last answer with a system identifier to list.
 func (m *Machine) Named(list []role.Observation) []role.Observation {
 	for _, h := range m.hosts {
-		if h.named.SystemID != 0 {
-			list = append(list, h.named)
+		if h.lastIdentified.SystemID != 0 {
+			list = append(list, h.lastIdentified)
 		}
 	}
 	return list
 }
 
 // keepNamed restores what Named gave. It is evidence of the hosts' cluster, and of nothing else.
-func (l hosts) keepNamed(answers []role.Observation) {
+func (l shardHosts) keepNamed(answers []role.Observation) {
 	for _, o := range answers {
-		if h := find(l, o.Host); h != nil && o.Asked.After(h.named.Asked) {
-			h.named = o
+		if h := findHost(l, o.Host); h != nil && o.Asked.After(h.lastIdentified.Asked) {
+			h.lastIdentified = o
 		}
 	}
 }
@@ -82,11 +82,11 @@ func (l hosts) keepNamed(answers []role.Observation) {
 // told is the identifier that the hosts have told, and how many servers have: two addresses of one server are one. dissent
 // names two hosts that disagree. An answer counts until the host gives another one: that a host is silent for a moment does
 // not make a stranger of all others the primary.
-func (l hosts) told() (id uint64, servers int, dissent string) {
+func (l shardHosts) told() (id uint64, servers int, dissent string) {
 	var first role.Observation
 	var parts []string
-	for _, h := range l.members() {
-		last := h.named
+	for _, h := range l.roleChecked() {
+		last := h.lastIdentified
 		switch {
 		case last.SystemID == 0:
 			continue
@@ -109,7 +109,7 @@ func (l hosts) told() (id uint64, servers int, dissent string) {
 // witness is a host that is writable as far as anybody knows.
 func (m *Machine) witness() *host {
 	for _, h := range m.hosts {
-		if h.rec.Evidence().SystemID != 0 && h.votes() && h.rec.Electable(m.now, m.cfg.TTL) {
+		if h.rec.Evidence().SystemID != 0 && h.canRaiseFloor() && h.rec.Electable(m.now, m.cfg.TTL) {
 			return h
 		}
 	}

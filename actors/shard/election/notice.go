@@ -80,15 +80,15 @@ type report struct {
 	heard   time.Time // zero: never
 	failure string    // of the last attempt; "": it was answered
 	lastErr string
-	floor   uint32    // the highest floor that the notice is known to be as new as
-	sitting role.Host // the same for servers without timelines: the primary at that time
-	started time.Time // of the server that a switchover leaves
-	wait    wait      // of the switchover that the notice announces
-	undated bool      // from a source that trails: nothing shows yet that the notice is of the present
-	vacated bool      // the notice ended a vacancy
-	ignored string    // why the election does not follow it; "": it does
-	logged  string    // ignored, as emitted last
-	expired bool      // emitted
+	floor   uint32         // the highest floor that the notice is known to be as new as
+	sitting role.Host      // the same for servers without timelines: the primary at that time
+	started time.Time      // of the server that a switchover leaves
+	wait    switchoverWait // of the switchover that the notice announces
+	undated bool           // from a source that trails: nothing shows yet that the notice is of the present
+	vacated bool           // the notice ended a vacancy
+	ignored string         // why the election does not follow it; "": it does
+	logged  string         // ignored, as emitted last
+	expired bool           // emitted
 
 	warned, recovered time.Time // when a failure was emitted last, and its end
 	changes, failures uint64
@@ -142,11 +142,11 @@ func (r *report) replace(m *Machine, ttl time.Duration, n Notice) (changed bool)
 		// A vacancy or a switchover is about the leader named before. If the servers have left that one behind, it is late too.
 		sequel := live && r.Leader.Name != "" && (n.Stance == Vacant || n.Leader.Name == r.Leader.Name)
 		if r.Pushes || !sequel {
-			r.floor, r.sitting = m.bar(), m.last
+			r.floor, r.sitting = m.effectiveFloor(), m.last
 			r.undated = r.Trails && (!live || r.Stance == Abstains && r.undated)
 		}
 		if !sequel || n.Stance != Leaving { // Another successor does not make it another switchover.
-			r.wait = wait{}
+			r.wait = switchoverWait{}
 		}
 		r.vacated, r.started = live && r.Stance == Vacant, time.Time{}
 		r.changes++
@@ -160,18 +160,18 @@ func (r *report) weigh(m *Machine) string {
 	if why := otherCluster(m, r.Notice); why != "" {
 		return why
 	}
-	if r.floor == 0 || m.bar() < r.floor {
-		r.floor = m.bar()
+	if r.floor == 0 || m.effectiveFloor() < r.floor {
+		r.floor = m.effectiveFloor()
 	}
 	if h := r.holder(m); h != nil {
-		r.floor, r.sitting, r.vacated, r.undated = m.bar(), h.Host, false, false
+		r.floor, r.sitting, r.vacated, r.undated = m.effectiveFloor(), h.Host, false, false
 		return ""
 	}
 	if why := r.againstLeader(m); why != "" {
 		return why
 	}
-	if r.floor < m.bar() {
-		return fmt.Sprintf("a server was promoted to timeline %d since", m.bar())
+	if r.floor < m.effectiveFloor() {
+		return fmt.Sprintf("a server was promoted to timeline %d since", m.effectiveFloor())
 	}
 	for _, h := range m.hosts {
 		switch {
@@ -192,14 +192,14 @@ func (r *report) againstLeader(m *Machine) (why string) {
 	}
 	for _, h := range m.hosts {
 		switch last := h.rec.Last(); {
-		case !r.names(h) || !m.hosts.electable(h):
-		case h.foreign:
+		case !r.names(h) || !m.hosts.roleAllowsElection(h):
+		case h.isForeign:
 			why = "that server belongs to another cluster"
-		case last.Verdict.OutOfRecovery() && last.Timeline != 0 && last.Timeline < m.bar():
-			why = fmt.Sprintf("that server's timeline %d is below the shard's floor, %d", last.Timeline, m.bar())
+		case last.Verdict.OutOfRecovery() && last.Timeline != 0 && last.Timeline < m.effectiveFloor():
+			why = fmt.Sprintf("that server's timeline %d is below the shard's floor, %d", last.Timeline, m.effectiveFloor())
 		default:
 			if last.Verdict.OutOfRecovery() { // promoted, and still read-only
-				r.floor = m.bar()
+				r.floor = m.effectiveFloor()
 			}
 			return ""
 		}
@@ -221,7 +221,7 @@ func (r *report) outranks(o *report) bool {
 }
 
 // holdsLonger reports whether this notice is followed instead of an earlier source's that agrees with it. An announcement comes first,
-// and among those the webhook's, whose wait longestWait does not end.
+// and among those the webhook's, whose wait maxSwitchoverWait does not end.
 func (r *report) holdsLonger(earlier *report) bool {
 	isWebhooksAnnouncement := earlier.Stance == Leaving && earlier.Pushes
 	return r.Stance == Leaving && !isWebhooksAnnouncement

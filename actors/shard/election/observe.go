@@ -26,8 +26,8 @@ func (m *Machine) observed(o role.Observation) {
 			m.emit(Stale{h.Host, "observation asked for before FORGET or a restart"})
 			return
 		}
-		h.answered = true
-		m.recogniseLoser(o)
+		h.wasProbed = true
+		m.trackBannedServer(o)
 		believed, newer := h.flows.believes(o)
 		if !newer.Dialled.IsZero() {
 			m.emit(Outrun{h.Host, newer})
@@ -35,82 +35,82 @@ func (m *Machine) observed(o role.Observation) {
 		if !believed { // but some server of the shard was seen on that timeline
 			h.rec.Hear(m.at(o.Answered))
 			if m.raisesFloor(o) {
-				h.keepOut(o)
+				h.recordPromotion(o)
 			}
 			m.emit(Stale{h.Host, "observation on an older connection than one that shows another server"})
 			return
 		}
-		isLatest := o.SystemID != 0 && !o.Asked.Before(h.named.Asked)
+		isLatest := o.SystemID != 0 && !o.Asked.Before(h.lastIdentified.Asked)
 		if isLatest && o.Verdict == role.InRecovery {
-			m.shard().Servers.NoteStandby(m.server(h), o)
+			m.holdSnapshot().Servers.UpdateStandbyAndCascadeHistory(m.holdServer(h), o)
 		}
 		if isLatest && h.name(o) || m.raisesFloor(o) {
-			h.keepOut(o)
+			h.recordPromotion(o)
 		}
 		if isLatest {
-			h.awaySince = time.Time{}
-			m.contest.NotePosition(m.shard(), m.server(h))
+			h.unreachableSince = time.Time{}
+			m.contest.RecordWALPosition(m.holdSnapshot(), m.holdServer(h))
 		}
 		isForeign := o.SystemID != 0 && m.record.SystemID != 0 && o.SystemID != m.record.SystemID
-		if h.Role != Any && isForeign {
+		if h.Role != RoleAny && isForeign {
 			m.refuseForeign(h, o)
 			return
 		}
 		if o.SystemID != 0 {
-			h.foreign = false
+			h.isForeign = false
 		}
 		if o.Verdict == role.InRecovery {
-			h.left = nil // of its time as the primary
+			h.formerNames = nil // of its time as the primary
 		}
 		if o.Verdict == role.Writable {
-			m.noteWritable(h, o)
+			m.trackWritableSince(h, o)
 		}
-		notePromotion(m, h, o)
-		h.noteReadOnly(o)
-		// If the host is tolerated no longer, demoteUntolerated says why later in this step.
-		if o.Verdict == role.ReadOnly && (m.hasReadOnlyEvidence(h) || m.tolerates(h, o)) {
+		trackAuroraPromotion(m, h, o)
+		h.trackReadOnlySince(o)
+		// If the host is tolerated no longer, demoteUntoleratedReadOnly says why later in this step.
+		if o.Verdict == role.ReadOnly && (m.hasReadOnlyEvidence(h) || m.toleratesReadOnly(h, o)) {
 			h.rec.Tolerate(m.now, m.cfg.TTL, o)
 			return
 		}
 		h.rec.Observe(m.now, m.cfg.TTL, o)
 		if isLatest && o.Verdict == role.InRecovery {
-			m.pardon(h, "it is a standby again")
-			m.record.Forgotten.Remove(m.now, func(c Copy) bool { return c.Host == h.Host })
-			m.noteStandbySinceWithdrawal(o)
+			m.liftBan(h, "it is a standby again")
+			m.record.PromotedBeforeForget.Remove(m.now, func(c WritableServerID) bool { return c.Host == h.Host })
+			m.recordStandbySinceWithdrawal(o)
 		}
 	})
 }
 
 // raisesFloor reports whether an answer shows a server out of recovery whose timeline counts.
 func (m *Machine) raisesFloor(o role.Observation) bool {
-	return o.Verdict.OutOfRecovery() && o.SystemID != 0 && !m.isWithdrawn(copyOf(o))
+	return o.Verdict.OutOfRecovery() && o.SystemID != 0 && !m.isWithdrawn(serverIDOf(o))
 }
 
 // name keeps the host's last answer with an identifier. promotion: a server that is in recovery went over to a later timeline while it
 // ran, which it does only if another one was promoted to that. A server that was restarted may have been promoted itself and withdrawn
 // before anybody saw it. A standby whose receiver has ended shows an earlier timeline until it begins again: the latest one counts.
 func (h *host) name(o role.Observation) (promotion bool) {
-	if last := h.named; o.Verdict == role.InRecovery && last.Verdict == role.InRecovery && last.Timeline != 0 && o.SameServer(last) {
+	if last := h.lastIdentified; o.Verdict == role.InRecovery && last.Verdict == role.InRecovery && last.Timeline != 0 && o.SameServer(last) {
 		promotion = o.Timeline > last.Timeline
 		o.Timeline = max(o.Timeline, last.Timeline)
 	}
-	h.named = o
+	h.lastIdentified = o
 	return promotion
 }
 
 func (m *Machine) refuseForeign(h *host, o role.Observation) {
 	h.rec.ObserveForeign(m.now, o)
-	if !h.foreign {
+	if !h.isForeign {
 		m.emit(Foreign{h.Host, o.SystemID, m.record.SystemID})
 	}
-	h.foreign = true
+	h.isForeign = true
 }
 
 // refused demotes a host that refuses its reconnect right after a loss. A server that lets nobody in for another reason,
 // such as too many connections or a wrong password, is alive: that is no more than a failure.
 func (m *Machine) refused(h *host, e Refused) {
-	h.answered = h.answered || !m.now.Before(m.retryUntil)
-	h.noteAway(m.at(e.At))
+	h.wasProbed = h.wasProbed || !m.now.Before(m.retryUntil)
+	h.markUnreachable(m.at(e.At))
 	switch {
 	case e.Code != "" && e.Code != pgerr.CannotConnectNow:
 		h.rec.Hear(m.at(e.At))
@@ -138,11 +138,11 @@ func (m *Machine) askAnew(why string) {
 	m.elect(nil, why)
 	for _, h := range m.hosts {
 		heard := h.rec.Heard()
-		*h = host{HostConfig: h.HostConfig, gone: h.gone, past: h.past}
+		*h = host{HostConfig: h.HostConfig, leftDNS: h.leftDNS, durableHostState: h.durableHostState}
 		h.rec.Hear(heard)
-		h.DropAnswers()
-		if h.Role != Any {
-			m.wait(h)
+		h.ClearObservations()
+		if h.Role != RoleAny {
+			m.awaitNewHost(h)
 		}
 	}
 }
@@ -161,7 +161,7 @@ func (m *Machine) Waiting() bool {
 		return false
 	}
 	for _, h := range m.hosts {
-		if !h.answered && h.Role != Any {
+		if !h.wasProbed && h.Role != RoleAny {
 			return true
 		}
 	}
@@ -180,23 +180,23 @@ func (m *Machine) Next() time.Time {
 	if m.Waiting() {
 		add(m.waitUntil)
 	}
-	if m.readsBacklog() {
+	if m.isReadingFleetBacklog() {
 		add(m.backlogReadAt())
 	}
-	if m.standing.listensToFleet(m.now) {
+	if m.standing.isAwaitingFleetReport(m.now) {
 		add(m.standing.listenUntil)
 	}
-	add(m.route.until)
+	add(m.route.waitUntil)
 	m.sources.next(add)
-	m.nextForHold(add)
+	m.addHoldDeadlines(add)
 	if m.seats.fleet.Host != "" {
 		add(m.seats.fleet.At.Add(m.cfg.SeatTTL()))
 	}
 	for _, h := range m.hosts {
 		add(h.rec.Expires(m.now, m.cfg.TTL))
-		add(h.overtaking.due)
-		for _, d := range h.left {
-			add(d.at.Add(leftFor))
+		add(h.overtaking.answerDeadline)
+		for _, d := range h.formerNames {
+			add(d.at.Add(dnsMoveSettleTime))
 		}
 		if h == m.elected || len(m.conflict.Hosts) > 0 {
 			add(h.rec.Heard().Add(m.cfg.UnhealthyAfter))

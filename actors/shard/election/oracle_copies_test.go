@@ -3,56 +3,58 @@ package election
 import (
 	"fmt"
 
-	"fencepost/actors/shard/known"
+	"fencepost/actors/shard/shardstate"
 	"fencepost/internal/role"
 )
 
-// What the oracle knows of the rules in losers.go, withdrawal.go and standing.go.
+// What the oracle knows of the rules in banrivalwriters.go, banpromotedafterforget.go and detectwrongcluster.go.
 
 // copies checks that the machine bars only servers against which the history has something, and never elects one.
 type copies struct {
-	writers   map[Copy]bool // every server that has answered as writable
-	forgotten uint32        // the highest floor that a FORGET has met
-	withdrawn map[Copy]bool // at any time
-	barred    losers        // at the last step
+	writers   map[WritableServerID]bool // every server that has answered as writable
+	forgotten uint32                    // the highest floor that a FORGET has met
+	withdrawn map[WritableServerID]bool // at any time
+	barred    losers                    // at the last step
 }
 
-type losers []known.Bar
+type losers []shardstate.ElectionBan
 
-func (l losers) find(o role.Observation) *known.Bar {
+func (l losers) find(o role.Observation) *shardstate.ElectionBan {
 	for i := range l {
-		if l[i].Copy == copyOf(o) {
+		if l[i].WritableServerID == serverIDOf(o) {
 			return &l[i]
 		}
 	}
 	return nil
 }
 
-func newCopies() *copies { return &copies{writers: map[Copy]bool{}, withdrawn: map[Copy]bool{}} }
+func newCopies() *copies {
+	return &copies{writers: map[WritableServerID]bool{}, withdrawn: map[WritableServerID]bool{}}
+}
 
 func (c *copies) note(o role.Observation) {
 	if o.Verdict.OutOfRecovery() {
-		c.writers[copyOf(o)] = true
+		c.writers[serverIDOf(o)] = true
 	}
 }
 
 func (c *copies) judge(barred losers, v View) error {
 	c.barred = barred
 	for _, loser := range barred {
-		c.withdrawn[loser.Copy] = c.withdrawn[loser.Copy] || loser.Withdrawn
+		c.withdrawn[loser.WritableServerID] = c.withdrawn[loser.WritableServerID] || loser.PromotionWithdrawn
 		switch {
-		case loser.Host == v.Elected && loser.Copy == copyOf(v.Evidence):
+		case loser.Host == v.Elected && loser.WritableServerID == serverIDOf(v.Evidence):
 			return fmt.Errorf("%s is elected and barred", loser.Host)
-		case loser.Withdrawn && loser.Timeline > c.forgotten:
-			return fmt.Errorf("%v is withdrawn, and no FORGET has met its timeline", loser.Copy)
-		case !loser.Withdrawn && !c.hadRival(loser.Copy):
-			return fmt.Errorf("%v is barred, and no other host was writable on its timeline", loser.Copy)
+		case loser.PromotionWithdrawn && loser.Timeline > c.forgotten:
+			return fmt.Errorf("%v is withdrawn, and no FORGET has met its timeline", loser.WritableServerID)
+		case !loser.PromotionWithdrawn && !c.hadRival(loser.WritableServerID):
+			return fmt.Errorf("%v is barred, and no other host was writable on its timeline", loser.WritableServerID)
 		}
 	}
 	return nil
 }
 
-func (c *copies) hadRival(server Copy) bool {
+func (c *copies) hadRival(server WritableServerID) bool {
 	for other := range c.writers {
 		if other.Host != server.Host && other.SystemID == server.SystemID && other.Timeline == server.Timeline {
 			return true

@@ -7,7 +7,7 @@ import (
 	"fencepost/internal/role"
 )
 
-// What the oracle knows of the rules in succession.go and readonly.go.
+// What the oracle knows of the rules in replacedwithouttimeline.go and toleratereadonlyprimary.go.
 
 // pastFacts outlast a standstill.
 type pastFacts struct {
@@ -23,7 +23,7 @@ type passing struct{ at, started time.Time }
 // recall notes an answer that is believed, and reports whether a read-only one counts as writable.
 func (o *oracle) recall(f *facts, ob role.Observation) (tolerated bool) {
 	if id := o.view.Floor.SystemID; id != 0 && ob.SystemID != 0 && ob.SystemID != id {
-		if r, _ := o.role(ob.Host); r != Any {
+		if r, _ := o.role(ob.Host); r != RoleAny {
 			if !ob.Asked.Before(f.last.Asked) {
 				f.last = ob
 			}
@@ -116,8 +116,8 @@ func (o *oracle) alone(h role.Host) bool {
 // mayBeOver reports whether something beside timelines may rule a writer out, whose evidence is p.
 func (o *oracle) mayBeOver(h role.Host, p role.Observation) bool {
 	f, last := o.facts[h], o.served.Roster
-	clone := p.Roster.Self != "" && last.Self != "" && !last.Lists(p.Roster.Self) && !p.Roster.Lists(last.Self) && h != o.served.Host
-	return f.gone && o.now.Sub(f.left) >= leftFor && o.inherited(h, p) || clone ||
+	clone := p.Roster.Self != "" && last.Self != "" && !last.Contains(p.Roster.Self) && !p.Roster.Contains(last.Self) && h != o.served.Host
+	return f.gone && o.now.Sub(f.left) >= dnsMoveSettleTime && o.inherited(h, p) || clone ||
 		slices.ContainsFunc(f.passed, func(x passing) bool { return x.started.Equal(p.Started) })
 }
 

@@ -84,15 +84,15 @@ func (o *oracle) hosts(list []HostConfig) {
 	o.facts, o.list = map[role.Host]*facts{}, nil
 	for _, c := range list {
 		if i := slices.IndexFunc(o.list, func(d HostConfig) bool { return d.Host == c.Host }); i >= 0 {
-			if c.Role == Replica {
-				o.list[i].Role = Replica
+			if c.Role == RoleReplica {
+				o.list[i].Role = RoleReplica
 			}
 			continue
 		}
 		o.list = append(o.list, c)
 		o.facts[c.Host] = old[c.Host]
 		i := slices.IndexFunc(roles, func(d HostConfig) bool { return d.Host == c.Host })
-		if i < 0 || roles[i].Role == Any && c.Role != Any {
+		if i < 0 || roles[i].Role == RoleAny && c.Role != RoleAny {
 			o.facts[c.Host] = &facts{}
 			o.wait(c)
 		}
@@ -100,7 +100,7 @@ func (o *oracle) hosts(list []HostConfig) {
 }
 
 func (o *oracle) wait(c HostConfig) {
-	if c.Role != Any && !o.now.Before(o.waitUntil) {
+	if c.Role != RoleAny && !o.now.Before(o.waitUntil) {
 		o.waitUntil = o.now.Add(o.cfg.FirstWait)
 	}
 }
@@ -115,7 +115,7 @@ func (o *oracle) forget() {
 
 func (o *oracle) waiting() bool {
 	return o.now.Before(o.waitUntil) && slices.ContainsFunc(o.list, func(c HostConfig) bool {
-		return c.Role != Any && !o.facts[c.Host].answered
+		return c.Role != RoleAny && !o.facts[c.Host].answered
 	})
 }
 
@@ -346,7 +346,7 @@ func (f *facts) demoted(asked time.Time, id uint64) bool {
 
 func (o *oracle) expired(asked time.Time) bool { return !o.now.Before(asked.Add(o.cfg.TTL)) }
 
-func (o *oracle) role(h role.Host) (Role, bool) {
+func (o *oracle) role(h role.Host) (HostRole, bool) {
 	for _, c := range o.list {
 		if c.Host == h {
 			return c.Role, true
@@ -355,13 +355,13 @@ func (o *oracle) role(h role.Host) (Role, bool) {
 	return 0, false
 }
 
-func (o *oracle) has(roles ...Role) bool {
+func (o *oracle) has(roles ...HostRole) bool {
 	return slices.ContainsFunc(o.list, func(c HostConfig) bool { return slices.Contains(roles, c.Role) })
 }
 
 func (o *oracle) electable(h role.Host) bool {
 	r, ok := o.role(h)
-	return ok && (r == Primary || r == Auto && !o.has(Primary))
+	return ok && (r == RolePrimary || r == RoleAuto && !o.has(RolePrimary))
 }
 
 // holds says which rule the machine's view breaks, and takes it for the view before the next step.
@@ -373,7 +373,7 @@ func (o *oracle) holds(m *Machine) error {
 			o.served = v.Evidence
 		}
 	}()
-	if err := o.copies.judge(m.Record().Bars.Values(), v); err != nil {
+	if err := o.copies.judge(m.Record().Bans.Values(), v); err != nil {
 		return err
 	}
 	if !o.fresh {
@@ -384,8 +384,8 @@ func (o *oracle) holds(m *Machine) error {
 	if err := o.floor(v); err != nil {
 		return err
 	}
-	if o.has(Any) && !o.has(Auto, Primary) {
-		if r, _ := o.role(v.Elected); r != Any {
+	if o.has(RoleAny) && !o.has(RoleAuto, RolePrimary) {
+		if r, _ := o.role(v.Elected); r != RoleAny {
 			return fmt.Errorf("with nothing but hosts of role any %q is elected", v.Elected)
 		}
 		return nil
@@ -443,7 +443,7 @@ func (o *oracle) floor(v View) error {
 				continue
 			}
 			reached = reached || ob.Timeline == g.Timeline
-			if r, _ := o.role(h); (r == Auto || r == Primary) && ob.Timeline > g.Timeline && !o.copies.withdrawn[copyOf(ob)] {
+			if r, _ := o.role(h); (r == RoleAuto || r == RolePrimary) && ob.Timeline > g.Timeline && !o.copies.withdrawn[serverIDOf(ob)] {
 				return fmt.Errorf("%v is below what was seen: %v", g, ob)
 			}
 		}
@@ -463,7 +463,7 @@ func (o *oracle) disagree(id uint64) bool {
 				last = ob
 			}
 		}
-		return c.Role != Any && last.SystemID != 0 && last.SystemID != id
+		return c.Role != RoleAny && last.SystemID != 0 && last.SystemID != id
 	})
 }
 

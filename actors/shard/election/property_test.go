@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/actors/shard/known"
+	"fencepost/actors/shard/shardstate"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/role"
 )
@@ -70,16 +70,16 @@ func (w *cluster) config() Config {
 func (w *cluster) hosts() (list []HostConfig) {
 	for _, n := range w.names {
 		if !w.one(5) {
-			r := Auto
+			r := RoleAuto
 			if w.one(6) {
-				r = Role(w.rand.IntN(4))
+				r = HostRole(w.rand.IntN(4))
 			}
 			list = append(list, HostConfig{Host: n, Role: r})
 		}
 	}
 	w.rand.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
 	if w.one(10) && len(list) > 0 {
-		list = append(list, HostConfig{Host: list[0].Host, Role: Role(w.rand.IntN(4))})
+		list = append(list, HostConfig{Host: list[0].Host, Role: HostRole(w.rand.IntN(4))})
 	}
 	return list
 }
@@ -243,7 +243,7 @@ func (tr trace) tail() string { return strings.Join(tr[max(0, len(tr)-40):].line
 // run gives one history to a machine and, unless it is only to be repeated, its oracle.
 func run(seed uint64, steps int, judged bool) (tr trace, m *Machine, w *cluster, check *oracle, err error) {
 	w = newCluster(seed)
-	m, check = New(w.now, w.cfg, w.list, known.Record{}, Last{}), newOracle(w.now, w.cfg, w.list)
+	m, check = New(w.now, w.cfg, w.list, shardstate.Record{}, Last{}), newOracle(w.now, w.cfg, w.list)
 	step := func(ev Event) {
 		var effects []Effect
 		if judged {
@@ -330,7 +330,7 @@ func TestProperties(t *testing.T) {
 func settles(m *Machine, w *cluster, check *oracle) error {
 	w.now = w.now.Add(time.Second)
 	w.cfg.SystemID = 0
-	events := []Event{Configure{w.cfg}, Hosts{[]HostConfig{{Host: "a"}, {Host: "b"}, {Host: "c", Role: Replica}}}, Seat{}, Forget{Generation: 3, At: w.now.Add(time.Second)}}
+	events := []Event{Configure{w.cfg}, Hosts{[]HostConfig{{Host: "a"}, {Host: "b"}, {Host: "c", Role: RoleReplica}}}, Seat{}, Forget{Generation: 3, At: w.now.Add(time.Second)}}
 	for range 2 {
 		for _, h := range []role.Host{"c", "b", "a"} {
 			o := role.Observation{Host: h, Verdict: role.InRecovery, SystemID: 9, Timeline: 3}

@@ -12,8 +12,8 @@ import (
 // HostRow is what is known about a host, for people. It is a copy.
 type HostRow struct {
 	Host     role.Host
-	Name     string // as configured
-	Role     Role   // as configured
+	Name     string   // as configured
+	Role     HostRole // as configured
 	Elected  bool
 	Strength role.Strength
 	// Last answer, whatever it said; Asked is zero if there was none. Evidence is the last writable one.
@@ -44,12 +44,12 @@ func (m *Machine) Hosts(now time.Time) []HostRow {
 		row := HostRow{
 			Host: h.Host, Name: h.Name, Role: h.Role, Elected: h == m.elected, Strength: h.rec.Strength(now, m.cfg.TTL),
 			Last: last, Evidence: h.rec.Evidence(), Why: h.rec.Why(now, m.cfg.TTL),
-			Objection: cmp.Or(m.objection(h), m.withheld(h).Why), Failure: h.rec.Failure(), Heard: h.rec.Heard(), Foreign: h.foreign, AddressGone: h.gone,
-			Pending: !h.answered, Outranked: h != m.elected && m.seats.bars(now, m.cfg.SeatTTL(), h),
-			Only: m.hosts.only(h), Tolerated: m.tolerates(h, last), Reader: reader(m, h),
+			Objection: cmp.Or(m.objection(h), m.holdVerdict(h).Why), Failure: h.rec.Failure(), Heard: h.rec.Heard(), Foreign: h.isForeign, AddressGone: h.leftDNS,
+			Pending: !h.wasProbed, Outranked: h != m.elected && m.seats.bars(now, m.cfg.SeatTTL(), h),
+			Only: m.hosts.isOnlyServer(h), Tolerated: m.toleratesReadOnly(h, last), Reader: isReadOnlyCandidate(m, h),
 		}
-		row.Withheld = h != m.elected && m.withheld(h).Told != role.NoObjection
-		row.WhyNotTolerated = m.whyOnlyReader(h)
+		row.Withheld = h != m.elected && m.holdVerdict(h).FleetObjection != role.NoObjection
+		row.WhyNotTolerated = m.whyReadOnlyCandidateRefused(h)
 		if !last.Asked.IsZero() {
 			row.Age = now.Sub(last.Asked)
 		}
@@ -66,7 +66,7 @@ func (m *Machine) Hosts(now time.Time) []HostRow {
 
 // Last is the latest answer of a host, whatever it said; Asked is zero if there was none.
 func (m *Machine) Last(name role.Host) role.Observation {
-	if h := m.find(name); h != nil {
+	if h := m.findHost(name); h != nil {
 		return h.rec.Last()
 	}
 	return role.Observation{}
@@ -75,12 +75,12 @@ func (m *Machine) Last(name role.Host) role.Observation {
 // Explain says what is known about each host that could be the primary, for the error of who waits for one.
 func (m *Machine) Explain(now time.Time) (facts role.Facts) {
 	for _, h := range m.hosts {
-		if !h.votes() {
+		if !h.canRaiseFloor() {
 			continue
 		}
 		f := h.rec.Against(now, m.cfg.TTL)
-		switch objection := cmp.Or(m.objection(h), m.withheld(h).Why); {
-		case !m.hosts.electable(h):
+		switch objection := cmp.Or(m.objection(h), m.holdVerdict(h).Why); {
+		case !m.hosts.roleAllowsElection(h):
 			f = role.Fact{Why: objection}
 		case objection != "" && objection != f.Why: // to what it said of itself
 			f = role.Fact{At: h.rec.Evidence().Asked, Why: objection}
@@ -90,12 +90,12 @@ func (m *Machine) Explain(now time.Time) (facts role.Facts) {
 		f.Why = fmt.Sprintf("%s: %s", h.Host, f.Why)
 		f.IsRestated = true
 		facts = append(facts, f)
-		if why := m.whyOnlyReader(h); why != "" {
+		if why := m.whyReadOnlyCandidateRefused(h); why != "" {
 			facts = append(facts, role.Fact{Why: fmt.Sprintf("clients are not sent to the read-only primary %s, because %s", h.Host, why)})
 		}
 	}
-	if o, ok := Latest(m.OnFloor()); ok && m.elected == nil && o.Verdict == role.InRecovery {
-		facts = append(facts, role.Fact{At: o.Asked, Why: promotion(o)})
+	if o, ok := LatestObservation(m.FloorObservations()); ok && m.elected == nil && o.Verdict == role.InRecovery {
+		facts = append(facts, role.Fact{At: o.Asked, Why: describePromotion(o)})
 	}
 	if len(m.conflict.Hosts) > 0 {
 		facts = append(facts, role.Fact{Why: "several servers are writable on one timeline (on_two_writers)"})
@@ -103,10 +103,10 @@ func (m *Machine) Explain(now time.Time) (facts role.Facts) {
 	if m.elected == nil && m.seats.rules(m.now, m.cfg.SeatTTL()) {
 		facts = append(facts, role.Fact{Why: m.seats.why()})
 	}
-	if m.elected == nil && m.readsBacklog() {
+	if m.elected == nil && m.isReadingFleetBacklog() {
 		facts = append(facts, role.Fact{Why: "this member was stalled, and must first read the messages that the others sent in the meantime"})
 	}
-	if m.elected == nil && m.standing.listensToFleet(now) {
+	if m.elected == nil && m.standing.isAwaitingFleetReport(now) {
 		facts = append(facts, role.Fact{Why: "this member was absent when FORGET was run, and waits to learn which cluster the others serve"})
 	}
 	if m.dissent != "" {
@@ -122,7 +122,7 @@ func (m *Machine) Explain(now time.Time) (facts role.Facts) {
 func (m *Machine) Disagreement() string { return m.dissent }
 
 // Outnumbered reports whether the shard's identifier rests on one server, and several hosts belong to another cluster.
-func (m *Machine) Outnumbered() bool { return m.outnumberedBy() != 0 }
+func (m *Machine) Outnumbered() bool { return m.outnumberingSystemID() != 0 }
 
 // BehindFloor reports whether nobody is elected although a host says that it is writable, because its timeline is below
 // the floor, it was overtaken, or it belongs to another cluster: what FORGET is for. What a host said before it failed does not count.
@@ -132,8 +132,8 @@ func (m *Machine) BehindFloor() bool {
 	}
 	return slices.ContainsFunc(m.hosts, func(h *host) bool {
 		last := h.rec.Last()
-		return m.hosts.electable(h) && last.Verdict == role.Writable && h.rec.Failure().At.Before(last.Asked) &&
-			(h.foreign || last.Timeline < m.bar() || h.overtaken(m.now) || m.lineage.cloned(h))
+		return m.hosts.roleAllowsElection(h) && last.Verdict == role.Writable && h.rec.Failure().At.Before(last.Asked) &&
+			(h.isForeign || last.Timeline < m.effectiveFloor() || h.isOvertaken(m.now) || m.lineage.isUnrelatedClone(h))
 	})
 }
 
@@ -141,8 +141,8 @@ func (m *Machine) BehindFloor() bool {
 // a database looks that was made anew. A silent host may be the known cluster's primary. An identifier from the settings may never
 // have been right, so it does not count.
 func (m *Machine) FindsAnotherCluster() bool {
-	mayBeOfKnownCluster := func(h *host) bool { return !h.foreign }
+	mayBeOfKnownCluster := func(h *host) bool { return !h.isForeign }
 	fleetHasPrimary := m.seats.rules(m.now, m.cfg.SeatTTL())
-	mayStillExist := fleetHasPrimary || slices.ContainsFunc(m.hosts.members(), mayBeOfKnownCluster)
+	mayStillExist := fleetHasPrimary || slices.ContainsFunc(m.hosts.roleChecked(), mayBeOfKnownCluster)
 	return m.cfg.SystemID == 0 && m.BehindFloor() && !mayStillExist
 }

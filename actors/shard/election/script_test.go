@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/actors/shard/known"
+	"fencepost/actors/shard/shardstate"
 	"fencepost/internal/role"
 	"fencepost/test/kit/script"
 )
@@ -72,7 +72,7 @@ func configured(w *script.Words, cfg Config) Config {
 	cfg.FirstWait, cfg.SystemID = w.Duration("first-wait", cfg.FirstWait), script.Number(w, "id", cfg.SystemID)
 	cfg.LongestClientWait = w.Duration("client-wait", cfg.LongestClientWait)
 	if policy := w.Text("promotion", ""); policy != "" {
-		cfg.OnPromotion = map[string]OnPromotion{"follow": Follow, "hold": Hold}[policy]
+		cfg.OnPromotion = map[string]PromotionPolicy{"follow": FollowPromotion, "hold": HoldOnPromotion}[policy]
 	}
 	if policy := w.Text("two-writers", ""); policy != "" {
 		cfg.TwoWriters = map[string]TwoWriters{"sitting": Sitting, "refuse": Refuse}[policy]
@@ -81,7 +81,7 @@ func configured(w *script.Words, cfg Config) Config {
 }
 
 func hostList(words []string) (list []HostConfig) {
-	roles := map[string]Role{"": Auto, "auto": Auto, "primary": Primary, "replica": Replica, "any": Any}
+	roles := map[string]HostRole{"": RoleAuto, "auto": RoleAuto, "primary": RolePrimary, "replica": RoleReplica, "any": RoleAny}
 	for _, w := range words {
 		name, r, _ := strings.Cut(w, ":")
 		host, called, _ := strings.Cut(name, "@")
@@ -90,8 +90,8 @@ func hostList(words []string) (list []HostConfig) {
 	return list
 }
 
-func recordOf(f role.Floor) known.Record {
-	return known.Record{Generation: f.Generation, Cluster: known.Cluster{SystemID: f.SystemID, Floor: known.Sighting{Timeline: f.Timeline}, Settled: f.Timeline}}
+func recordOf(f role.Floor) shardstate.Record {
+	return shardstate.Record{Generation: f.Generation, ClusterState: shardstate.ClusterState{SystemID: f.SystemID, Floor: shardstate.TimelineSighting{Timeline: f.Timeline}, SettledTimeline: f.Timeline}}
 }
 
 func floorOf(t *testing.T, s string) (f role.Floor) {
@@ -177,9 +177,9 @@ func (s *scene) event(w *script.Words) Event {
 		o := role.Observation{Host: h, Verdict: role.Writable, SystemID: 7, Timeline: script.NextNumber[uint32](w)}
 		return LacksCommits{o, script.Start}
 	case "objects":
-		kinds := map[string]role.Objection{"contested": role.Contested, "stale": role.ContestedAndStale, "lost": role.LostConflict, "withdrawn": role.Withdrawn}
-		server := Copy{Host: h, SystemID: 7, Timeline: script.NextNumber[uint32](w)}
-		return PeerObjects{Copy: server, Objection: kinds[w.Next()], Member: "m2", At: s.Now}
+		kinds := map[string]role.WriteRefusalReason{"contested": role.OldPrimaryStillWritable, "stale": role.ContestedAndLacksCommits, "lost": role.DivergedCopy, "withdrawn": role.PromotionWithdrawn}
+		server := WritableServerID{Host: h, SystemID: 7, Timeline: script.NextNumber[uint32](w)}
+		return PeerObjects{WritableServerID: server, Objection: kinds[w.Next()], Member: "m2", At: s.Now}
 	case "late":
 		return Late{h}
 	case "lost":
@@ -225,7 +225,7 @@ func (s *scene) observation(w *script.Words, h role.Host, verdict string, starte
 	case verdict == "aurora", verdict == "reader":
 		o.NoTimelines, o.SystemID = true, 0
 		if all := w.List("lists"); len(all) > 0 {
-			o.Roster = role.Roster{Self: string(h), All: strings.Join(all, " ")}
+			o.Roster = role.AuroraInstances{Self: string(h), All: strings.Join(all, " ")}
 		}
 	case w.Has("fence"):
 		o.Source = role.Fence

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"fencepost/actors/shard/hold"
+	"fencepost/actors/shard/promotionhold"
 	"fencepost/internal/role"
 )
 
@@ -13,7 +13,7 @@ import (
 // settles what a member's own evidence leaves open.
 
 // SeatTTL is how long another member's seat counts after that member's last look at the host.
-func (c Config) SeatTTL() time.Duration { return max(c.UnhealthyAfter, hold.ReportTTL) }
+func (c Config) SeatTTL() time.Duration { return max(c.UnhealthyAfter, promotionhold.PeerReportTTL) }
 
 // seats are the primaries of this member and of the others.
 type seats struct {

@@ -12,21 +12,21 @@ func (m *Machine) settle() {
 	before := m.view.Elected
 	if !m.static() {
 		m.identify()
-		m.confirmIdentifier()
-		m.noteFleetCluster()
-		m.raise()
-		m.demoteUntolerated()
+		m.confirmSystemID()
+		m.recordFleetSystemID()
+		m.raiseFloor()
+		m.demoteUntoleratedReadOnly()
 		m.sources.rule(m)
 		m.decide()
-		m.sources.limitWait(m)
-		m.noteLosers()
+		m.sources.expireSwitchoverWait(m)
+		m.banConcurrentWriters()
 	}
 	m.publish()
-	m.emitHeld()
+	m.emitHoldChange()
 	m.emitDoubt(m.view.Elected != before)
 	if m.elected == nil && before != "" {
 		for _, h := range m.hosts {
-			if h.votes() {
+			if h.canRaiseFloor() {
 				m.probe(h)
 			}
 		}
@@ -43,13 +43,13 @@ func (m *Machine) probe(h *host) {
 
 func (m *Machine) publish() {
 	v := m.view
-	v.Elected, v.Evidence, v.Floor = "", role.Observation{}, m.record.OwnFloor()
-	v.Floor.Timeline, v.Own, v.Claim, v.Seen, v.Seat = m.bar(), m.record.Floor.Timeline, m.claim, m.seen, m.seats.own
+	v.Elected, v.Evidence, v.Floor = "", role.Observation{}, m.record.FloorWithoutPeerClaims()
+	v.Floor.Timeline, v.Own, v.Claim, v.Seen, v.Seat = m.effectiveFloor(), m.record.Floor.Timeline, m.claim, m.seen, m.seats.own
 	if m.elected != nil {
 		v.Elected, v.Evidence = m.elected.Host, m.elected.rec.Evidence()
-		m.last, m.route, m.lineage = m.elected.Host, route{last: v.Evidence}, m.elected.lineage()
-		m.noteSharedNames()
-		if v.Evidence.Timeline != 0 && copyOf(v.Evidence) != m.primary() {
+		m.last, m.route, m.lineage = m.elected.Host, stickyAddress{lastElected: v.Evidence}, m.elected.primaryLineage()
+		m.markHostsSharingPrimaryName()
+		if v.Evidence.Timeline != 0 && serverIDOf(v.Evidence) != m.lastElectedID() {
 			m.record.Primary.Set(m.now, primaryOf(v.Evidence))
 		}
 	}
@@ -91,5 +91,5 @@ func (m *Machine) emitDoubt(changed bool) {
 }
 
 func (m *Machine) doubted(h *host) bool {
-	return h.Role != Any && h.rec.Strength(m.now, m.cfg.TTL) != role.Proven
+	return h.Role != RoleAny && h.rec.Strength(m.now, m.cfg.TTL) != role.Proven
 }

@@ -22,7 +22,7 @@ type SourceConfig struct {
 //	a notice  --the servers have nothing against it, and the other sources agree--> rules: every other host has an objection
 //	          --its leader is unknown, foreign or below the floor; the floor has risen since; sources disagree--> doubt and probes only
 //	          --TTL without an answer--> gone
-//	a manager announces a switchover --> writes wait --longestWait is over, and the server is proven writable--> writes go on until it stops
+//	a manager announces a switchover --> writes wait --maxSwitchoverWait is over, and the server is proven writable--> writes go on until it stops
 //	calm      --the ruling keeps writes from a host that could take them--> dispute
 //	dispute   --it still does, or again, TTL after the dispute began--> overruled: doubt and probes only
 //	dispute, overruled --TTL without that, or the named host is writable on a new floor--> calm
@@ -95,7 +95,7 @@ func (s *Sources) told(m *Machine, e Told) {
 	if m.elected != nil {
 		m.on(m.elected.Host, "", func(h *host) { h.rec.Doubt(m.now, r.says()) })
 	}
-	for _, h := range m.hosts.members() {
+	for _, h := range m.hosts.roleChecked() {
 		m.probe(h)
 		if r.names(h) || r.Stance == Vacant && h.Host == m.last {
 			m.emit(Noticed{h.Host, r.Stance == Vacant, r.Generation})
@@ -146,13 +146,13 @@ func (s *Sources) rule(m *Machine) {
 		}
 	}
 	s.last = cmp.Or(m.last, s.last)
-	last := m.find(s.last)
+	last := m.findHost(s.last)
 	deposed := s.ruling != nil && last != nil && !s.ruling.names(last)
 	if deposed && !s.deposed {
 		m.emit(Deposed{last.Host, s.ruling.says()})
 	}
 	s.deposed = deposed
-	s.planned = s.ruling != nil && (s.leaves(m) || s.planned && (m.elected == nil || deposed))
+	s.planned = s.ruling != nil && (s.isSwitchoverPending(m) || s.planned && (m.elected == nil || deposed))
 }
 
 // choose weighs each notice, and returns the one that all that count agree with.
@@ -187,7 +187,7 @@ func (s *Sources) bound(m *Machine) {
 	if r != nil && r.Stance == Leaving && r.started.IsZero() && r.names(m.elected) {
 		r.started = m.elected.rec.Evidence().Started
 	}
-	confirmed := r != nil && r.holder(m) != nil && m.bar() > d.floor
+	confirmed := r != nil && r.holder(m) != nil && m.effectiveFloor() > d.floor
 	blocks := r != nil && s.blocks(m)
 	if !d.since.IsZero() && (confirmed || !blocks && !m.now.Before(d.last.Add(s.cfg.TTL))) {
 		if d.overruled {
@@ -197,7 +197,7 @@ func (s *Sources) bound(m *Machine) {
 	}
 	if blocks {
 		if d.since.IsZero() {
-			d.since, d.floor = m.now, m.bar()
+			d.since, d.floor = m.now, m.effectiveFloor()
 		}
 		d.last, d.overruled = m.now, d.overruled || !m.now.Before(d.since.Add(s.cfg.TTL))
 	}

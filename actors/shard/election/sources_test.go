@@ -50,7 +50,7 @@ func (s *scene) stepWithSources(ev Event) (lines []string) {
 	if why := s.consult.Sources.WhyPaused(s.m); why != "" {
 		lines = append(lines, "writes wait: "+why)
 	}
-	if h := s.m.elected; h != nil && (unfit(s.m, h) != "" || h.rec.Evidence().Timeline != s.m.bar()) {
+	if h := s.m.elected; h != nil && (unfit(s.m, h) != "" || h.rec.Evidence().Timeline != s.m.effectiveFloor()) {
 		lines = append(lines, fmt.Sprint("INVARIANT: elected against its evidence: ", h.Host))
 	}
 	return lines

@@ -14,35 +14,36 @@ import (
 	"fencepost/internal/config"
 )
 
-// cloudNativePG reads the status of a Cluster, which the operator and the instances change in this order:
+// cloudNativePG is the source that reads the status of a CloudNativePG Cluster. When b replaces the primary a, the operator and the
+// instances change the status in this order:
 //
 //	switchover  targetPrimary = b; a stops; b is promoted; currentPrimary = b; b ends all sessions
 //	failover    phase "Failing over"; targetPrimary = "pending"; targetPrimary = b; b is promoted; currentPrimary = b; b ends all sessions
 //
-// In either, targetPrimary may return to a for a while: see changeTracker.
+// In either case, targetPrimary may return to a for a while: see primaryChangeTracker.
 type cloudNativePG struct {
 	config.Source
-	printed printedToken
-	changes changeTracker
-	planned election.Notice // the switchover that is under way; zero: none
-	settled time.Time       // when writes resume after it; zero: it has not ended
+	execToken        execTokenCache
+	changes          primaryChangeTracker
+	switchoverNotice election.Notice // the last notice that was reported, which may announce a switchover
+	resumeWritesAt   time.Time       // when writes resume after a finished switchover; zero: none is being prolonged
 }
 
-// sessionsEnd is how long a new primary is given to end all sessions, which it does right after it has set currentPrimary.
-const sessionsEnd = 300 * time.Millisecond
+// sessionTerminationDelay is how long a new primary is given to end all sessions, which it does right after it has set currentPrimary.
+const sessionTerminationDelay = 300 * time.Millisecond
 
 type containerPort struct {
 	Name          string
 	ContainerPort int
 }
 
-// replicaSpec makes a Cluster follow another one.
+// replicaSpec is a Cluster's spec.replica, which makes it a replica of another Cluster.
 type replicaSpec struct {
 	Enabled       *bool
 	Self, Primary string
 }
 
-func (r *replicaSpec) follows(name string) bool {
+func (r *replicaSpec) isReplicaCluster(name string) bool {
 	if r != nil && r.Enabled != nil {
 		return *r.Enabled
 	}
@@ -77,25 +78,26 @@ func (s shutdownSpec) advice() string {
 }
 
 func (c *cloudNativePG) watch(ctx context.Context, _ int, report Report) error {
-	clusters := selection{group: "/apis/postgresql.cnpg.io/v1", resource: "clusters", fields: "metadata.name=" + c.Path}
-	return withKube(c.Source, &c.printed, func(k kube) error {
-		return k.follow(ctx, clusters, podsWith("cnpg.io/podRole=instance,cnpg.io/cluster="+c.Path), func(state, pods *listing) (time.Time, error) {
+	clusters := kubeSelector{group: "/apis/postgresql.cnpg.io/v1", resource: "clusters", fields: "metadata.name=" + c.Path}
+	return withKubeClient(c.Source, &c.execToken, func(k kubeClient) error {
+		return k.listOnChange(ctx, clusters, livePodsSelector("cnpg.io/podRole=instance,cnpg.io/cluster="+c.Path), func(state, pods *kubeList) (time.Time, error) {
 			cluster := state.find(c.Path)
 			if cluster == nil {
 				return time.Time{}, fmt.Errorf("namespace %s has no Cluster %s", k.namespace, c.Path)
 			}
-			a := c.answer(cluster, pods, state.asked)
-			a.Generation, a.Asked = state.revision(), state.asked
+			a := c.answer(cluster, pods, state.requestedAt)
+			a.Generation = state.revision()
+			a.Asked = state.requestedAt
 			a.SystemID, _ = strconv.ParseUint(cluster.Status.SystemID, 10, 64)
 			_, err := report(a)
-			return c.settled, err
+			return c.resumeWritesAt, err
 		})
 	})
 }
 
-func (c *cloudNativePG) answer(cluster *kubeObject, pods *listing, asked time.Time) (a Answer) {
+func (c *cloudNativePG) answer(cluster *kubeObject, pods *kubeList, asked time.Time) (a Answer) {
 	var fences []string
-	_ = json.Unmarshal([]byte(cluster.Metadata.Annotations["cnpg.io/fencedInstances"]), &fences) // the instances ignore a wrong one too
+	_ = json.Unmarshal([]byte(cluster.Metadata.Annotations["cnpg.io/fencedInstances"]), &fences) // the instances also ignore a malformed annotation
 	fenced := func(name string) bool { return slices.Contains(fences, name) || slices.Contains(fences, "*") }
 	servers := map[string]election.Server{}
 	for _, pod := range pods.Items {
@@ -115,40 +117,46 @@ func (c *cloudNativePG) answer(cluster *kubeObject, pods *listing, asked time.Ti
 	change := c.changes.observe(status)
 	hasSuccessor := status.TargetPrimary != status.CurrentPrimary && target.Name != ""
 	switch {
-	case cluster.Spec.Replica.follows(c.Path):
+	case cluster.Spec.Replica.isReplicaCluster(c.Path):
 		a.Why = "it is a replica cluster"
 	case status.CurrentPrimary == "":
 		a.Why = "it has had no primary yet"
 	case change == switchoverChange && current.Name != "" && hasSuccessor:
-		a.Stance, a.Leader, a.Next = election.Leaving, current, target
+		a.Stance = election.Leaving
+		a.Leader = current
+		a.Next = target
 	case fenced(status.TargetPrimary):
 		a.Stance = election.Vacant
 	case change == switchoverChange && current.Name != "" && status.TargetPrimary == status.CurrentPrimary:
-		// The switchover has no target yet, or has lost it. A primary that has seen another target shuts down all the same.
-		a.Stance, a.Leader = election.Leaving, current
+		// The switchover has no target yet, or has lost its target. A primary that has once seen another target still shuts down.
+		a.Stance = election.Leaving
+		a.Leader = current
 	case change != noChange && !hasSuccessor:
 		a.Stance = election.Vacant
 	case target.Name == "":
 		a.Why = "its primary has no pod with an address"
 	default:
-		a.Stance, a.Leader = election.Names, target
+		a.Stance = election.Names
+		a.Leader = target
 	}
-	a.Notice = c.settle(a.Notice, asked)
+	a.Notice = c.prolongSwitchover(a.Notice, asked)
 	a.Advice = cluster.Spec.advice()
 	return a
 }
 
-// settle prolongs a switchover by sessionsEnd: transactions that began before would fail.
-func (c *cloudNativePG) settle(n election.Notice, asked time.Time) election.Notice {
-	if n.Stance == election.Names && n.Leader.Name == c.planned.Next.Name {
-		if c.settled.IsZero() {
-			c.settled = time.Now().Add(sessionsEnd)
+// prolongSwitchover keeps reporting a finished switchover for another sessionTerminationDelay. The new primary ends all sessions in that
+// time, so a transaction that began earlier would fail.
+func (c *cloudNativePG) prolongSwitchover(n election.Notice, asked time.Time) election.Notice {
+	if n.Stance == election.Names && n.Leader.Name == c.switchoverNotice.Next.Name {
+		if c.resumeWritesAt.IsZero() {
+			c.resumeWritesAt = time.Now().Add(sessionTerminationDelay)
 		}
-		if asked.Before(c.settled) {
-			return c.planned
+		if asked.Before(c.resumeWritesAt) {
+			return c.switchoverNotice
 		}
 	}
-	c.planned, c.settled = n, time.Time{}
+	c.switchoverNotice = n
+	c.resumeWritesAt = time.Time{}
 	return n
 }
 

@@ -96,7 +96,7 @@ func TestCloudNativePGSetsTheTargetBack(t *testing.T) {
 			{current: "a", target: "a", phase: failingOver, want: closed},
 		},
 	}
-	var pods listing
+	var pods kubeList
 	try.To(json.Unmarshal([]byte(`{"items":[{"metadata":{"name":"a"},"status":{"podIP":"a"}},{"metadata":{"name":"b"},"status":{"podIP":"b"}}]}`), &pods))
 	for name, steps := range histories {
 		var adapter cloudNativePG

@@ -38,7 +38,7 @@ func TestRetryAfter(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
-				api := kube{every: kubeEvery, web: scripted(func(request string) string {
+				api := kubeClient{listInterval: kubeListInterval, web: scripted(func(request string) string {
 					if verb == "watch" && !strings.Contains(request, "watch=true") {
 						return answered("200 OK", `{"metadata":{"resourceVersion":"1"}}`)
 					}
@@ -52,7 +52,7 @@ func TestRetryAfter(t *testing.T) {
 					if attempt == 4 {
 						cancel()
 					}
-					err := api.follow(ctx, podsWith(""), podsWith(""), func(_, _ *listing) (time.Time, error) { return time.Time{}, nil })
+					err := api.listOnChange(ctx, livePodsSelector(""), livePodsSelector(""), func(_, _ *kubeList) (time.Time, error) { return time.Time{}, nil })
 					failed = time.Now()
 					return err
 				}
@@ -121,7 +121,7 @@ func TestKubernetesBehindAProxy(t *testing.T) {
 
 // listPods says how a list ends. It connects to nothing but loopback.
 func listPods(ctx context.Context, cluster kubeCluster) string {
-	w, err := access{cluster: cluster, user: kubeUser{Token: "first"}}.open(nil)
+	w, err := kubeAccess{cluster: cluster, user: kubeUser{Token: "first"}}.newClient(nil)
 	if err != nil {
 		return err.Error()
 	}
@@ -133,7 +133,7 @@ func listPods(ctx context.Context, cluster kubeCluster) string {
 		}
 		return dial(ctx, network, addr)
 	}
-	if _, err := (kube{web: w, namespace: "db"}).list(ctx, podsWith("")); err != nil {
+	if _, err := (kubeClient{web: w, namespace: "db"}).list(ctx, livePodsSelector("")); err != nil {
 		return err.Error()
 	}
 	return "listed"

@@ -22,11 +22,11 @@ import (
 	"fencepost/internal/textfile"
 )
 
-// serviceAccount is where the kubelet mounts a pod's credentials.
-const serviceAccount = "/var/run/secrets/kubernetes.io/serviceaccount"
+// serviceAccountDir is where the kubelet mounts a pod's credentials.
+const serviceAccountDir = "/var/run/secrets/kubernetes.io/serviceaccount"
 
-// access says where an API server is and who we are to it, in the terms of a kubeconfig.
-type access struct {
+// kubeAccess holds the address of an API server and the credentials for it, in the terms of a kubeconfig.
+type kubeAccess struct {
 	cluster   kubeCluster
 	user      kubeUser
 	namespace string
@@ -52,8 +52,8 @@ type kubeUser struct {
 	Rest      map[string]any `yaml:",inline"`
 }
 
-// kubeEntry is an element of one of a kubeconfig's three lists.
-type kubeEntry struct {
+// kubeconfigEntry is an element of one of a kubeconfig's three lists.
+type kubeconfigEntry struct {
 	Name    string
 	Cluster kubeCluster
 	User    kubeUser
@@ -62,11 +62,13 @@ type kubeEntry struct {
 
 type kubeconfig struct {
 	Current                   string `yaml:"current-context"`
-	Clusters, Users, Contexts []kubeEntry
+	Clusters, Users, Contexts []kubeconfigEntry
 }
 
-// findAccess takes the first of: the source's kubeconfig, KUBECONFIG, the service account in the folder account, ~/.kube/config.
-func findAccess(c config.Source, env func(string) string, account string) (access, error) {
+// findKubeAccess returns the API server and the credentials from the first of these that applies: the source's kubeconfig, KUBECONFIG, the
+// pod's service account, and ~/.kube/config. The service account is skipped if the URL names a context. The parameter account is the
+// directory with its files.
+func findKubeAccess(c config.Source, env func(string) string, account string) (kubeAccess, error) {
 	context := c.Options.Get("context")
 	switch {
 	case c.Kubeconfig != "":
@@ -76,16 +78,17 @@ func findAccess(c config.Source, env func(string) string, account string) (acces
 	case env("KUBERNETES_SERVICE_HOST") != "" && context == "":
 		namespace, err := textfile.Read(account + "/namespace")
 		if err != nil {
-			return access{}, fmt.Errorf("the pod has no token of a service account (automountServiceAccountToken): %w", err)
+			return kubeAccess{}, fmt.Errorf("the pod has no token of a service account (automountServiceAccountToken): %w", err)
 		}
 		server := "https://" + net.JoinHostPort(env("KUBERNETES_SERVICE_HOST"), cmp.Or(env("KUBERNETES_SERVICE_PORT"), "443"))
-		return access{kubeCluster{Server: server, CA: account + "/ca.crt"}, kubeUser{TokenFile: account + "/token"}, strings.TrimSpace(string(namespace))}, nil
+		return kubeAccess{kubeCluster{Server: server, CA: account + "/ca.crt"}, kubeUser{TokenFile: account + "/token"}, strings.TrimSpace(string(namespace))}, nil
 	}
 	return readKubeconfigs([]string{env("HOME") + "/.kube/config"}, context)
 }
 
-// readKubeconfigs merges as kubectl does: missing files are skipped, and the first to set a name or the current context counts.
-func readKubeconfigs(files []string, context string) (a access, err error) {
+// readKubeconfigs merges kubeconfig files as kubectl does. Missing files are skipped, and the first file that defines a name or the current
+// context wins.
+func readKubeconfigs(files []string, context string) (a kubeAccess, err error) {
 	var all kubeconfig
 	found := false
 	for _, file := range files {
@@ -97,20 +100,23 @@ func readKubeconfigs(files []string, context string) (a access, err error) {
 			return a, err
 		}
 		found, context = true, cmp.Or(context, one.Current)
-		all.Clusters, all.Users, all.Contexts = append(all.Clusters, one.Clusters...), append(all.Users, one.Users...), append(all.Contexts, one.Contexts...)
+		all.Clusters = append(all.Clusters, one.Clusters...)
+		all.Users = append(all.Users, one.Users...)
+		all.Contexts = append(all.Contexts, one.Contexts...)
 	}
 	if !found {
 		return a, fmt.Errorf("there is no %s: run in a pod, or give the source a kubeconfig", strings.Join(files, " or "))
 	}
-	named := func(what string, list []kubeEntry, name string) (e kubeEntry) {
-		if i := slices.IndexFunc(list, func(e kubeEntry) bool { return e.Name == name }); i >= 0 {
+	named := func(what string, list []kubeconfigEntry, name string) (e kubeconfigEntry) {
+		if i := slices.IndexFunc(list, func(e kubeconfigEntry) bool { return e.Name == name }); i >= 0 {
 			return list[i]
 		}
 		err = cmp.Or(err, fmt.Errorf("the kubeconfig has no %s %q", what, name))
 		return e
 	}
 	chosen := named("context", all.Contexts, context).Context
-	a.cluster, a.namespace = named("cluster", all.Clusters, chosen.Cluster).Cluster, cmp.Or(chosen.Namespace, "default")
+	a.cluster = named("cluster", all.Clusters, chosen.Cluster).Cluster
+	a.namespace = cmp.Or(chosen.Namespace, "default")
 	if chosen.User != "" {
 		a.user = named("user", all.Users, chosen.User).User
 	}
@@ -127,7 +133,7 @@ func readKubeconfig(file string) (k kubeconfig, err error) {
 	if err != nil {
 		return k, err
 	}
-	if yaml.Unmarshal(text, &k) != nil { // its error may quote a token
+	if yaml.Unmarshal(text, &k) != nil { // The parser's error is left out, because it may quote a token.
 		return k, fmt.Errorf("%s is not a kubeconfig: kubectl config view says why", file)
 	}
 	beside := func(paths ...*string) {
@@ -142,23 +148,25 @@ func readKubeconfig(file string) (k kubeconfig, err error) {
 	}
 	for i := range k.Users {
 		u := &k.Users[i].User
-		if beside(&u.TokenFile, &u.Cert, &u.Key); u.Exec != nil && strings.Contains(u.Exec.Command, "/") {
+		beside(&u.TokenFile, &u.Cert, &u.Key)
+		if u.Exec != nil && strings.Contains(u.Exec.Command, "/") {
 			beside(&u.Exec.Command)
 		}
 	}
 	return k, nil
 }
 
-// open makes the client. printed keeps the token of the user's program from one client to the next.
-func (a access) open(printed *printedToken) (*web, error) {
+// newClient returns an HTTP client for the API server. tokenCache keeps the token of the kubeconfig's exec program, so that the token
+// outlives the client.
+func (a kubeAccess) newClient(tokenCache *execTokenCache) (*web, error) {
 	if u, err := url.Parse(a.cluster.Server); err != nil || u.Scheme != "https" && u.Scheme != "http" || u.User != nil {
 		return nil, errors.New("the kubeconfig's server must be a URL such as https://host:6443")
 	}
-	secure, err := a.security()
+	secure, err := a.tlsConfig()
 	if err != nil {
 		return nil, err
 	}
-	w := webAt(strings.TrimSuffix(a.cluster.Server, "/"), secure, kubeLimit)
+	w := webAt(strings.TrimSuffix(a.cluster.Server, "/"), secure, kubeRequestTimeout)
 	w.transport.MaxIdleConnsPerHost = 4
 	w.transport.Proxy, err = a.cluster.proxy()
 	if err != nil {
@@ -166,21 +174,22 @@ func (a access) open(printed *printedToken) (*web, error) {
 	}
 	w.transport.OnProxyConnectResponse = explainProxyRefusal
 	switch u := a.user; {
-	case strings.HasPrefix(w.base, "http:"): // as kubectl: no secret without TLS
+	case strings.HasPrefix(w.base, "http:"): // like kubectl, send no secret without TLS
 	case u.TokenFile != "":
-		w.bearer = func() (string, error) { // the kubelet replaces the file
+		w.bearer = func() (string, error) { // read each time, because the kubelet replaces the file
 			token, err := textfile.Read(u.TokenFile)
 			return strings.TrimSpace(string(token)), err
 		}
 	case u.Token != "":
 		w.bearer = func() (string, error) { return u.Token, nil }
 	case u.Exec != nil:
-		w.bearer = func() (string, error) { return printed.get(u.Exec) }
+		w.bearer = func() (string, error) { return tokenCache.get(u.Exec) }
 	}
 	return w, nil
 }
 
-// proxy chooses as kubectl does: proxy-url if it is set, and otherwise HTTPS_PROXY or HTTP_PROXY unless NO_PROXY lists the server.
+// proxy chooses the HTTP proxy as kubectl does: proxy-url if it is set, and otherwise HTTPS_PROXY or HTTP_PROXY unless NO_PROXY lists the
+// server.
 func (c kubeCluster) proxy() (func(*http.Request) (*url.URL, error), error) {
 	if c.Proxy == "" {
 		return http.ProxyFromEnvironment, nil
@@ -192,7 +201,8 @@ func (c kubeCluster) proxy() (func(*http.Request) (*url.URL, error), error) {
 	return http.ProxyURL(proxy), nil
 }
 
-// explainProxyRefusal names the proxy. The error of net/http is a bare "Forbidden", which reads like an answer of the API server.
+// explainProxyRefusal returns an error that names the proxy if the proxy refuses a CONNECT. The error of net/http is a bare "Forbidden",
+// which reads like an answer of the API server.
 func explainProxyRefusal(_ context.Context, proxy *url.URL, _ *http.Request, response *http.Response) error {
 	if response.StatusCode == http.StatusOK {
 		return nil
@@ -200,11 +210,12 @@ func explainProxyRefusal(_ context.Context, proxy *url.URL, _ *http.Request, res
 	return fmt.Errorf("the proxy %s answered %s", proxy.Host, response.Status)
 }
 
-func (a access) security() (_ *tls.Config, err error) {
+func (a kubeAccess) tlsConfig() (_ *tls.Config, err error) {
 	read := func(what, data, file string) (pem []byte) {
 		var failed error
 		if data != "" {
-			if pem, failed = base64.StdEncoding.DecodeString(data); failed == nil {
+			pem, failed = base64.StdEncoding.DecodeString(data)
+			if failed == nil {
 				pem, failed = textfile.Decode(pem) // kubectl embeds a file as it is
 			}
 		} else if file != "" {
@@ -222,7 +233,8 @@ func (a access) security() (_ *tls.Config, err error) {
 	}
 	secure := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: a.cluster.ServerName, InsecureSkipVerify: a.cluster.Insecure}
 	if ca != nil {
-		if secure.RootCAs = x509.NewCertPool(); !secure.RootCAs.AppendCertsFromPEM(ca) {
+		secure.RootCAs = x509.NewCertPool()
+		if !secure.RootCAs.AppendCertsFromPEM(ca) {
 			return nil, errors.New("certificate-authority for Kubernetes holds no certificate")
 		}
 	}

@@ -184,7 +184,7 @@ func TestPatroniOnKubernetes(t *testing.T) {
 			want := s.hear("patroni+kubernetes:///main?interval=1h&labels=application=spilo")
 			want("names 127.0.0.1:1 as the primary; timeline 2 [{{127.0.0.1:1 []} } {{127.0.0.1:2 []} noloadbalance}] cluster 7")
 			s.rotate("second")
-			s.put(store, "main-failover", "", "leader", "a", "scheduled_at", time.Now().Add(holdBefore+200*time.Millisecond).Format(time.RFC3339Nano))
+			s.put(store, "main-failover", "", "leader", "a", "scheduled_at", time.Now().Add(holdBeforeSwitchover+200*time.Millisecond).Format(time.RFC3339Nano))
 			want("switchover from 127.0.0.1:1")
 			s.put(store, "main-failover", "")
 			want("names 127.0.0.1:1")
@@ -227,9 +227,9 @@ func TestKubernetesMistakes(t *testing.T) {
 			t.Errorf("%v: %s", c, got)
 		}
 	}
-	pods := &listing{Items: make([]kubeObject, 1)}
+	pods := &kubeList{Items: make([]kubeObject, 1)}
 	pods.Items[0].Metadata.Name = "a"
-	expect(t, "names", "a.pods.db.svc:1 a.pods.db:1 10.0.0.1:1", inNamespace("a.pods:1", pods, "db"), inNamespace("a.pods.db:1", pods, "db"), inNamespace("10.0.0.1:1", pods, "db"))
+	expect(t, "names", "a.pods.db.svc:1 a.pods.db:1 10.0.0.1:1", qualifyWithNamespace("a.pods:1", pods, "db"), qualifyWithNamespace("a.pods.db:1", pods, "db"), qualifyWithNamespace("10.0.0.1:1", pods, "db"))
 }
 
 func TestFindAccess(t *testing.T) {
@@ -243,10 +243,10 @@ func TestFindAccess(t *testing.T) {
 		"default <nil>": {"KUBECONFIG": files},
 		"run in a pod":  {"HOME": s.dir},
 	} {
-		a, err := findAccess(config.Source{}, func(name string) string { return env[name] }, s.dir)
+		a, err := findKubeAccess(config.Source{}, func(name string) string { return env[name] }, s.dir)
 		if err == nil {
-			w := try.Get(a.open(nil))
-			_, err = kube{web: w, namespace: a.namespace}.list(t.Context(), podsWith(""))
+			w := try.Get(a.newClient(nil))
+			_, err = kubeClient{web: w, namespace: a.namespace}.list(t.Context(), livePodsSelector(""))
 			w.close()
 		}
 		expect(t, env, want, a.namespace, err)
@@ -285,12 +285,12 @@ func TestCloudNativePG(t *testing.T) {
 func TestSwitchoverOutlastsTheStatus(t *testing.T) {
 	t.Parallel()
 	var c cloudNativePG
-	var pods listing
+	var pods kubeList
 	var cluster kubeObject
 	try.To(json.Unmarshal([]byte(`{"items":[{"metadata":{"name":"a"},"status":{"podIP":"a"}},{"metadata":{"name":"b"},"status":{"podIP":"b"}}]}`), &pods))
 	cluster.Status.CurrentPrimary, cluster.Status.TargetPrimary = "a", "b"
 	c.answer(&cluster, &pods, time.Now())
 	cluster.Status.CurrentPrimary = "b"
 	expect(t, "at once", "switchover from a:5432 to b:5432", c.answer(&cluster, &pods, time.Now()))
-	expect(t, "later", "names b:5432", c.answer(&cluster, &pods, time.Now().Add(sessionsEnd)))
+	expect(t, "later", "names b:5432", c.answer(&cluster, &pods, time.Now().Add(sessionTerminationDelay)))
 }

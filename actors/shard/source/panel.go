@@ -85,7 +85,7 @@ func pollAll(ctx context.Context, endpoints []string, every time.Duration, ask a
 				if _, r.err = report(r.answer); r.err != nil {
 					p = before // a node of another cluster must not silence the others
 				} else {
-					p.patience = every + max(answerLimit, 2*limitOf(ctx, 0)) // An answer can need several slow requests.
+					p.patience = every + max(answerLimit, 2*adaptiveTimeout(ctx, 0)) // An answer can need several slow requests.
 					silence.Reset(p.patience + every + longestPause)
 				}
 			}

@@ -21,14 +21,14 @@ import (
 // patroni reads Patroni's state from its store or from the REST API of its members.
 type patroni struct{ config.Source }
 
-// patroniState is that state, whichever way it came.
+// patroniState is the state of a Patroni cluster, whether it was read from the store or from the REST API.
 type patroniState struct {
-	leader          string // a member's name; "": the lock is free
-	members         []patroniMember
-	paused, standby bool
-	failsafe        bool      // a lock that is free may have expired under a primary that stays one
-	from, to        string    // of a switchover
-	at              time.Time // … zero: at once
+	leader                       string // a member's name; "": the lock is free
+	members                      []patroniMember
+	paused, isStandbyCluster     bool
+	failsafe                     bool      // failsafe_mode: the primary may keep running after its lock has expired
+	switchoverFrom, switchoverTo string    // the members of a requested switchover
+	switchoverAt                 time.Time // when the switchover is scheduled; zero: at once
 }
 
 type patroniMember struct {
@@ -38,7 +38,8 @@ type patroniMember struct {
 	API              string `json:"api_url"`
 }
 
-// isNeverPromoted reads the tags as Patroni does: nofailover decides if it is set, and otherwise a priority that is not above 0.
+// isNeverPromoted reports whether the member's tags forbid its promotion. As in Patroni, nofailover decides if it is set. Otherwise a
+// failover_priority of 0 or less forbids it.
 func (m patroniMember) isNeverPromoted() bool {
 	if tag := m.Tags["nofailover"]; tag != nil {
 		return truthy(tag)
@@ -51,59 +52,63 @@ func (m patroniMember) addr() string {
 	return net.JoinHostPort(m.Host, strconv.Itoa(cmp.Or(m.Port, 5432)))
 }
 
-// A scheduled switchover holds writes from shortly before its time. Patroni discards one that it has missed.
+// A scheduled switchover holds writes from shortly before its time until holdAfterSwitchover after it. Patroni discards a switchover whose
+// time it has missed.
 const (
-	holdBefore = time.Second
-	holdAfter  = 15 * time.Second
+	holdBeforeSwitchover = time.Second
+	holdAfterSwitchover  = 15 * time.Second
 )
 
-// leaving reports whether a switchover from the leader begins. clock is the manager's.
-func (s *patroniState) leaving(clock time.Time) bool {
+// isSwitchoverStarting reports whether a switchover away from the current leader is beginning. clock is the time by the manager's clock.
+func (s *patroniState) isSwitchoverStarting(clock time.Time) bool {
 	switch {
-	case s.from != s.leader && (s.from != "" || s.to == ""), s.to == s.leader:
+	case s.switchoverFrom != s.leader && (s.switchoverFrom != "" || s.switchoverTo == ""), s.switchoverTo == s.leader:
 		return false
-	case s.at.IsZero():
+	case s.switchoverAt.IsZero():
 		return true
 	}
-	return !s.paused && clock.After(s.at.Add(-holdBefore)) && clock.Before(s.at.Add(holdAfter))
+	return !s.paused && clock.After(s.switchoverAt.Add(-holdBeforeSwitchover)) && clock.Before(s.switchoverAt.Add(holdAfterSwitchover))
 }
 
-// handedOver reports whether the lock is free because a switchover is under way: the member that it leaves is still in touch with the store.
-func (s *patroniState) handedOver(clock time.Time) bool {
+// isLockReleasedForSwitchover reports whether the leader lock is free because a switchover is under way. The old leader must still be
+// listed as a member, which shows that it is in touch with the store.
+func (s *patroniState) isLockReleasedForSwitchover(clock time.Time) bool {
 	before := *s
-	before.leader = s.from
-	return slices.ContainsFunc(s.members, func(m patroniMember) bool { return m.Name == s.from }) && before.leaving(clock)
+	before.leader = s.switchoverFrom
+	return slices.ContainsFunc(s.members, func(m patroniMember) bool { return m.Name == s.switchoverFrom }) && before.isSwitchoverStarting(clock)
 }
 
 func (p patroni) answer(s *patroniState, clock time.Time) (a Answer) {
 	tags := append(strings.Split(p.Options.Get("no_reads"), ","), "noloadbalance")
 	for _, m := range s.members {
-		mark := ""
+		noReadsTag := ""
 		for _, tag := range tags {
 			if truthy(m.Tags[tag]) {
-				mark = tag
+				noReadsTag = tag
 			}
 		}
-		a.Members = append(a.Members, member(m.addr(), mark))
+		a.Members = append(a.Members, member(m.addr(), noReadsTag))
 		if m.isNeverPromoted() {
 			a.NeverPromoted = append(a.NeverPromoted, m.addr())
 		}
 	}
 	switch i := slices.IndexFunc(s.members, func(m patroniMember) bool { return m.Name == s.leader }); {
-	case s.standby:
+	case s.isStandbyCluster:
 		a.Why = "it is a standby cluster"
 	case s.leader == "" && s.paused:
 		a.Why = "it is paused and has no leader"
-	case s.leader == "" && s.failsafe && !s.handedOver(clock):
+	case s.leader == "" && s.failsafe && !s.isLockReleasedForSwitchover(clock):
 		a.Why = "no node holds the leader lock, but with failsafe_mode the primary may keep running"
 	case s.leader == "":
 		a.Stance = election.Vacant
 	case i < 0:
 		a.Why = "its leader is not among its members"
-	case s.leaving(clock):
-		a.Stance, a.Leader = election.Leaving, a.Members[i].Server
+	case s.isSwitchoverStarting(clock):
+		a.Stance = election.Leaving
+		a.Leader = a.Members[i].Server
 	default:
-		a.Stance, a.Leader = election.Names, a.Members[i].Server
+		a.Stance = election.Names
+		a.Leader = a.Members[i].Server
 	}
 	return a
 }
@@ -112,11 +117,11 @@ func truthy(v any) bool {
 	return slices.Contains([]string{"true", "on", "yes", "1"}, strings.ToLower(fmt.Sprint(v)))
 }
 
-// history is Patroni's list of ended timelines: timeline, position, reason, time, next leader.
-type history [][]any
+// patroniHistory is Patroni's list of ended timelines: timeline, position, reason, time, next leader.
+type patroniHistory [][]any
 
-// timeline is the present one; 0 if the history makes no sense.
-func (h history) timeline() uint32 {
+// currentTimeline returns the timeline after the last one that has ended, or 0 if the history is malformed.
+func (h patroniHistory) currentTimeline() uint32 {
 	if len(h) == 0 {
 		return 1
 	}
@@ -142,8 +147,8 @@ func (p patroni) watchStore(ctx context.Context, attempt int, report Report) err
 		prefix = "/" + prefix
 	}
 	return s.follow(ctx, prefix, func(s snapshot) error {
-		s.keys = clusterKeys(s.keys)
-		a, err := p.fromKeys(s)
+		s.keys = clusterOrCoordinatorKeys(s.keys)
+		a, err := p.answerFromKeys(s)
 		if err != nil {
 			return fmt.Errorf("%s: %w", prefix, err)
 		}
@@ -152,7 +157,7 @@ func (p patroni) watchStore(ctx context.Context, attempt int, report Report) err
 	})
 }
 
-func (p patroni) fromKeys(s snapshot) (a Answer, err error) {
+func (p patroni) answerFromKeys(s snapshot) (a Answer, err error) {
 	id, err := strconv.ParseUint(string(s.keys["initialize"]), 10, 64)
 	if err != nil { // a wrong scope must not look like a cluster without a leader
 		return a, errors.New("no initialized Patroni cluster was found")
@@ -171,13 +176,13 @@ func (p patroni) fromKeys(s snapshot) (a Answer, err error) {
 		Leader, Member string
 		At             time.Time `json:"scheduled_at"`
 	}
-	var past history
+	var past patroniHistory
 	read("config", &settings)
 	read("failover", &failover)
 	read("history", &past)
 	state := patroniState{leader: string(s.keys["leader"]), paused: truthy(settings.Pause), failsafe: truthy(settings.Failsafe) && !s.released,
-		standby: settings.Standby["host"] != nil || settings.Standby["port"] != nil || settings.Standby["restore_command"] != nil,
-		from:    failover.Leader, to: failover.Member, at: failover.At}
+		isStandbyCluster: settings.Standby["host"] != nil || settings.Standby["port"] != nil || settings.Standby["restore_command"] != nil,
+		switchoverFrom:   failover.Leader, switchoverTo: failover.Member, switchoverAt: failover.At}
 	for _, key := range slices.Sorted(maps.Keys(s.keys)) {
 		name, ok := strings.CutPrefix(key, "members/")
 		if !ok {
@@ -194,6 +199,9 @@ func (p patroni) fromKeys(s snapshot) (a Answer, err error) {
 		}
 	}
 	a = p.answer(&state, s.clock)
-	a.Generation, a.SystemID, a.Timeline, a.Asked = s.revision, id, past.timeline(), s.asked
+	a.Generation = s.revision
+	a.SystemID = id
+	a.Timeline = past.currentTimeline()
+	a.Asked = s.asked
 	return a, err
 }

@@ -12,18 +12,20 @@ import (
 )
 
 const (
-	restEvery     = 150 * time.Millisecond
-	identifyEvery = 2 * time.Second
-	// failsafe_mode is read ahead, so that the news of a vacancy waits for no further request. A lock takes longer than this to expire.
-	failsafeEvery = 5 * time.Second
+	restPollInterval      = 150 * time.Millisecond
+	systemIDCheckInterval = 2 * time.Second
+	// failsafeCheckInterval is how often failsafe_mode is read. It is read in advance, so that the report of a missing leader waits for no
+	// further request. A lock takes longer than this interval to expire.
+	failsafeCheckInterval = 5 * time.Second
 )
 
 func (p patroni) watchREST(ctx context.Context, _ int, report Report) error {
-	return pollAll(ctx, p.Endpoints, cmp.Or(p.Interval, restEvery), p.askREST, report)
+	return pollAll(ctx, p.Endpoints, cmp.Or(p.Interval, restPollInterval), p.pollEndpoint, report)
 }
 
-// askREST takes the timeline of /history as the generation: the REST API shows no revision.
-func (p patroni) askREST(ctx context.Context, endpoint string, each func(Answer) error) error {
+// pollEndpoint polls one member's REST API, and passes every answer to a callback, until something fails. The REST API shows no revision,
+// so the current timeline from /history serves as the generation.
+func (p patroni) pollEndpoint(ctx context.Context, endpoint string, each func(Answer) error) error {
 	w, err := newWeb(p.Source, endpoint)
 	if err != nil {
 		return err
@@ -31,7 +33,7 @@ func (p patroni) askREST(ctx context.Context, endpoint string, each func(Answer)
 	defer w.close()
 	var checked election.Notice
 	for failsafe, read := false, (time.Time{}); ; {
-		if time.Since(read) > failsafeEvery {
+		if time.Since(read) > failsafeCheckInterval {
 			if failsafe, err = readFailsafe(ctx, w); err != nil {
 				return err
 			}
@@ -44,16 +46,19 @@ func (p patroni) askREST(ctx context.Context, endpoint string, each func(Answer)
 		}
 		state.failsafe = failsafe
 		a := p.answer(state, clock)
-		a.Generation, a.SystemID, a.Asked = checked.Generation, checked.SystemID, asked
-		if !alike(a.Notice, checked) || asked.Sub(checked.Asked) > identifyEvery { // news may come from another node behind the address
-			var past history
-			if a.SystemID, err = p.identify(ctx, w); err == nil {
+		a.Generation = checked.Generation
+		a.SystemID = checked.SystemID
+		a.Asked = asked
+		if !alike(a.Notice, checked) || asked.Sub(checked.Asked) > systemIDCheckInterval { // a change may come from another node behind the address
+			var past patroniHistory
+			a.SystemID, err = p.readSystemID(ctx, w)
+			if err == nil {
 				_, err = w.call(ctx, http.MethodGet, "/history", nil, &past)
 			}
 			if err != nil {
 				return err
 			}
-			a.Generation = uint64(past.timeline())
+			a.Generation = uint64(past.currentTimeline())
 			checked = a.Notice
 		}
 		if err := each(a); err != nil {
@@ -62,8 +67,9 @@ func (p patroni) askREST(ctx context.Context, endpoint string, each func(Answer)
 	}
 }
 
-// identify reads a member's cluster from /patroni. Its role there is useless: a deposed leader still calls itself primary.
-func (p patroni) identify(ctx context.Context, w *web) (uint64, error) {
+// readSystemID reads a member's system identifier from /patroni. The role in that answer is useless, because a deposed leader still calls
+// itself primary.
+func (p patroni) readSystemID(ctx context.Context, w *web) (uint64, error) {
 	var node struct {
 		ID      uint64 `json:"database_system_identifier,string"`
 		Patroni struct{ Scope string }
@@ -79,7 +85,8 @@ func (p patroni) identify(ctx context.Context, w *web) (uint64, error) {
 	return node.ID, nil
 }
 
-// readFailsafe asks for failsafe_mode, which /cluster does not show. Where a proxy hides /config, the member says whether it is in effect.
+// readFailsafe reads failsafe_mode from /config, since /cluster does not show it. Where a proxy hides /config, the member's /patroni says
+// whether the mode is in effect.
 func readFailsafe(ctx context.Context, w *web) (bool, error) {
 	var node struct {
 		Mode   any  `json:"failsafe_mode"`
@@ -108,7 +115,7 @@ func readCluster(ctx context.Context, w *web) (_ *patroniState, clock time.Time,
 	if len(c.Members) == 0 {
 		return nil, clock, fmt.Errorf("%s lists no members", w.base)
 	}
-	s := &patroniState{members: c.Members, paused: c.Pause, from: c.Scheduled.From, to: c.Scheduled.To, at: c.Scheduled.At}
+	s := &patroniState{members: c.Members, paused: c.Pause, switchoverFrom: c.Scheduled.From, switchoverTo: c.Scheduled.To, switchoverAt: c.Scheduled.At}
 	for _, m := range c.Members {
 		switch {
 		case m.Name == "", m.Role == "", m.Role == "leader" && s.leader != "":
@@ -116,7 +123,7 @@ func readCluster(ctx context.Context, w *web) (_ *patroniState, clock time.Time,
 		case m.Role == "leader":
 			s.leader = m.Name
 		case m.Role == "standby_leader":
-			s.standby = true
+			s.isStandbyCluster = true
 		}
 	}
 	return s, clockOf(header), nil

@@ -25,7 +25,7 @@ func TestFilesAsSaved(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			w, err := a.open(nil)
+			w, err := a.newClient(nil)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -23,13 +23,13 @@ import (
 
 	"fencepost/actors/monitor"
 	"fencepost/actors/shard/election"
-	"fencepost/actors/strategy"
 	"fencepost/internal/config"
 	"fencepost/internal/dns"
 	"fencepost/internal/guard"
+	"fencepost/internal/loglimit"
 	"fencepost/internal/role"
 	"fencepost/internal/safetext"
-	"fencepost/internal/seldom"
+	"fencepost/internal/supervision"
 )
 
 // Answer is what an adapter makes of a manager's document. Its servers have names, and no addresses yet.
@@ -49,7 +49,7 @@ type Report func(Answer) (Receipt, error)
 type Watcher func(ctx context.Context, attempt int, report Report) error
 
 // NewWatcher returns the adapter for a source other than a webhook. hint: the shard does not obey it.
-func NewWatcher(c config.Source, hint bool) Watcher { return withPatience(c, adapter(c, hint)) }
+func NewWatcher(c config.Source, hint bool) Watcher { return withAdaptiveTimeout(c, adapter(c, hint)) }
 
 func adapter(c config.Source, hint bool) Watcher {
 	switch {
@@ -77,7 +77,7 @@ func Ask(ctx context.Context, c config.Source) (first Answer, err error) {
 	defer cancel()
 	watch, answered := NewWatcher(c, true), false
 	rounds := 1
-	for attempt := 0; attempt < rounds*endpointsOf(c); attempt++ {
+	for attempt := 0; attempt < rounds*endpointCount(c); attempt++ {
 		err = watch(ctx, attempt, func(a Answer) (Receipt, error) {
 			if err := new(book).locate(ctx, &a); err != nil {
 				return Receipt{}, err
@@ -107,18 +107,18 @@ func Spec(c config.Source) election.SourceSpec {
 type Config struct {
 	Name     string
 	Watcher  Watcher
-	Resolver dns.Resolver // nil: dns.Default
+	Resolver dns.Resolver // nil: dns.DefaultCache
 	Log      zerolog.Logger
 }
 
 // Props spawns the actor of a source, which reports to its parent.
 func Props(c Config) *actor.Props {
-	failures := new(seldom.Shared)
-	return strategy.Props(func() actor.Actor { return &source{cfg: c, failures: failures, end: func() {}} })
+	failures := new(loglimit.SyncLimiter)
+	return supervision.PropsWithBackoff(func() actor.Actor { return &source{cfg: c, failures: failures, end: func() {}} })
 }
 
 type source struct {
-	failures *seldom.Shared // of all instances
+	failures *loglimit.SyncLimiter // of all instances
 	cfg      Config
 	end      context.CancelFunc
 }
@@ -142,7 +142,7 @@ func (s *source) start(ctx actor.Context) {
 	root, self, parent := ctx.ActorSystem().Root, ctx.Self(), ctx.Parent()
 	w := &worker{cfg: s.cfg, send: func(m any) { root.Send(parent, m) }, book: book{resolver: s.cfg.Resolver}}
 	fail := func(p *guard.Panic) {
-		if count, due := s.failures.Due(time.Now()); due {
+		if count, due := s.failures.ShouldLog(time.Now()); due {
 			s.cfg.Log.Error().Str("source", s.cfg.Name).Str("reason", fmt.Sprint(p.Reason)).Int("count", count).Msg("source: adapter failed")
 		}
 		root.Send(self, p)
@@ -154,7 +154,7 @@ const (
 	firstPause   = 50 * time.Millisecond
 	longestPause = time.Second
 	longestQuota = 20 * time.Second       // the pause of a manager that keeps throttling
-	answerLimit  = 2 * time.Second        // for one request to a manager, unless it is known to be slow (patience.go)
+	answerLimit  = 2 * time.Second        // for one request to a manager, unless it is known to be slow (adaptivetimeout.go)
 	heartbeat    = 500 * time.Millisecond // between two reads of a manager that also pushes
 	leastGap     = 10 * time.Millisecond  // … however much it pushes
 	maxMembers   = 64
@@ -183,8 +183,8 @@ func (w *worker) run(ctx context.Context) {
 		if time.Since(began) > longestPause {
 			wait = firstPause
 		}
-		if later, ok := errors.AsType[*retryLater](err); ok {
-			wait = later.wait()
+		if later, ok := errors.AsType[*retryAfterError](err); ok {
+			wait = later.jitteredDelay()
 		} else if errors.Is(err, errThrottled) { // by chance, so that the members of a fleet do not return together
 			wait, quota = quota/2+rand.N(quota/2), min(2*quota, longestQuota)
 		}
@@ -224,7 +224,7 @@ func pause(ctx context.Context, d time.Duration) error {
 
 // printable makes a text that a manager has chosen fit for the log and the console.
 func printable(text string) string {
-	return safetext.Line(text[:min(len(text), maxText)])
+	return safetext.SanitizeLine(text[:min(len(text), maxText)])
 }
 
 // book keeps the addresses of the names in the last answer.
@@ -240,7 +240,7 @@ type entry struct {
 
 const (
 	lookupEvery = 5 * time.Second
-	// lookupLimit is short because the notice waits for it. The lookup goes on in dns.Default.
+	// lookupLimit is short because the notice waits for it. The lookup goes on in dns.DefaultCache.
 	// A name without addresses still matches a host of that name.
 	lookupLimit = 100 * time.Millisecond
 )
@@ -287,7 +287,7 @@ func (b *book) locate(ctx context.Context, a *Answer) error {
 
 func (b *book) refresh(ctx context.Context, servers []*election.Server) {
 	if b.resolver == nil {
-		b.resolver = dns.Default
+		b.resolver = dns.DefaultCache
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupLimit)
 	defer cancel()

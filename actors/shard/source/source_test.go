@@ -64,7 +64,7 @@ func TestPatroniKeys(t *testing.T) {
 			key, value, _ := strings.Cut(pair, "=")
 			s.keys[key] = []byte(value)
 		}
-		expect(t, changed, want, said(patroni{}.fromKeys(s)))
+		expect(t, changed, want, said(patroni{}.answerFromKeys(s)))
 	}
 }
 

@@ -19,7 +19,7 @@ import (
 	"fencepost/internal/auth"
 	"fencepost/internal/config"
 	"fencepost/internal/ownsql"
-	"fencepost/internal/side"
+	"fencepost/internal/sideconn"
 )
 
 // login takes the manager's usual user and database where the URL has none.
@@ -39,13 +39,13 @@ func login(c config.Source, endpoint, user, database string) (*pgconn.Config, er
 	return cfg, nil
 }
 
-func connect(ctx context.Context, c config.Source, endpoint, user, database string) (*side.Conn, error) {
+func connect(ctx context.Context, c config.Source, endpoint, user, database string) (*sideconn.Conn, error) {
 	cfg, err := login(c, endpoint, user, database)
 	if err != nil {
 		return nil, err
 	}
 	cfg.DialFunc = dialWithin(answerLimit)
-	return side.Connect(ctx, cfg, max(answerLimit, c.LoginLimit))
+	return sideconn.Connect(ctx, cfg, max(answerLimit, c.LoginLimit))
 }
 
 // refusedLogins makes a source back off as a monitor does, so that it does not lock the cluster manager's own account.
@@ -54,7 +54,7 @@ type refusedLogins struct{ pause time.Duration }
 // pauseAfter is the least wait after a failure.
 func (r *refusedLogins) pauseAfter(err error) time.Duration {
 	if auth.Refuses(err) {
-		r.pause = auth.PauseAfter(r.pause)
+		r.pause = auth.NextRefusalBackoff(r.pause)
 	} else {
 		r.pause = 0
 	}
@@ -62,10 +62,10 @@ func (r *refusedLogins) pauseAfter(err error) time.Duration {
 }
 
 // queryRows runs a query that has so many columns, and a row for each member. NULL is "".
-func queryRows(ctx context.Context, conn *side.Conn, columns int, query string, args ...[]byte) (rows [][]string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, limitOf(ctx, answerLimit))
+func queryRows(ctx context.Context, conn *sideconn.Conn, columns int, query string, args ...[]byte) (rows [][]string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, adaptiveTimeout(ctx, answerLimit))
 	defer cancel()
-	err = conn.Run(ctx, side.Statement{SQL: query, Args: args, Settings: []string{ownsql.CatalogOnly}}, func(values [][]byte) error {
+	err = conn.RunInTransaction(ctx, sideconn.Statement{SQL: query, Args: args, Settings: []string{ownsql.SetSafeSearchPath}}, func(values [][]byte) error {
 		if len(rows) > maxMembers {
 			return nil
 		}

@@ -71,7 +71,7 @@ func webAt(base string, secure *tls.Config, limit time.Duration) *web {
 	if secure != nil && secure.VerifyConnection != nil { // Package http calls it on a goroutine of its own.
 		verify := secure.VerifyConnection
 		secure = secure.Clone()
-		secure.VerifyConnection = func(st tls.ConnectionState) error { return guard.Call(func() error { return verify(st) }) }
+		secure.VerifyConnection = func(st tls.ConnectionState) error { return guard.PanicToError(func() error { return verify(st) }) }
 	}
 	return &web{base: base, header: http.Header{}, limit: limit, transport: &http.Transport{TLSClientConfig: secure,
 		DialContext: dialWithin(limit), TLSHandshakeTimeout: handshakeLimit, MaxResponseHeaderBytes: 64 << 10, DisableCompression: true}}
@@ -80,7 +80,7 @@ func webAt(base string, secure *tls.Config, limit time.Duration) *web {
 // dialWithin returns a function that makes a TCP connection, or fails at its time limit. A slow lookup goes on, and serves the next call.
 func dialWithin(limit time.Duration) func(ctx context.Context, network, address string) (net.Conn, error) {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(ctx, limitOf(ctx, limit))
+		ctx, cancel := context.WithTimeout(ctx, adaptiveTimeout(ctx, limit))
 		defer cancel()
 		return dns.Dial(ctx, network, address)
 	}
@@ -141,7 +141,7 @@ func (w *web) open(ctx context.Context, method, path string, body any) (_ *http.
 
 // call reads a whole answer within the limits. into is nil, *[]byte, or a pointer for JSON.
 func (w *web) call(ctx context.Context, method, path string, body, into any) (_ http.Header, err error) {
-	ctx, cancel := context.WithTimeout(ctx, limitOf(ctx, w.limit))
+	ctx, cancel := context.WithTimeout(ctx, adaptiveTimeout(ctx, w.limit))
 	defer cancel()
 	defer func() {
 		if err != nil {

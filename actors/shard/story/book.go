@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"fencepost/internal/outcome"
+	"fencepost/internal/commitoutcome"
 )
 
 const (
@@ -238,9 +238,9 @@ func (b *Book) Commit(now time.Time, result string) {
 	defer b.mu.Unlock()
 	commits := &b.draft(now).Clients.Commits
 	switch result {
-	case outcome.Committed.String():
+	case commitoutcome.Committed.String():
 		commits.Found++
-	case outcome.NotCommitted.String():
+	case commitoutcome.NotCommitted.String():
 		commits.NotFound++
 	default:
 		commits.Unknown++

@@ -7,59 +7,60 @@ import (
 	"github.com/gdamore/tcell/v3/color"
 
 	"fencepost/actors/admin/diagnosis"
-	"fencepost/actors/admin/prose"
+	"fencepost/actors/admin/humanize"
 )
 
 var styleOfSeverity = map[diagnosis.Severity]tcell.Style{
-	diagnosis.OK:       plain.Foreground(color.Green),
-	diagnosis.Notice:   strong,
-	diagnosis.Warning:  strong.Foreground(color.Olive),
-	diagnosis.Critical: strong.Foreground(color.Red).Reverse(true),
+	diagnosis.SeverityOK:       plainStyle.Foreground(color.Green),
+	diagnosis.SeverityNotice:   boldStyle,
+	diagnosis.SeverityWarning:  boldStyle.Foreground(color.Olive),
+	diagnosis.SeverityCritical: boldStyle.Foreground(color.Red).Reverse(true),
 }
 
-// findings returns the rows of SHOW FINDINGS. Version 0.4.0 refuses that command, but its explanations begin with its worst finding.
-func (c *Console) findings(ctx context.Context) ([]row, error) {
-	tables, err := c.show(ctx, "SHOW FINDINGS")
+// fetchFindings returns the rows of SHOW FINDINGS. Version 0.4.0 rejects that command, so the fallback is the first row of SHOW
+// EXPLANATIONS, which has that version's worst finding.
+func (c *ConsoleClient) fetchFindings(ctx context.Context) ([]row, error) {
+	tables, err := c.queryWithReconnect(ctx, "SHOW FINDINGS")
 	switch {
 	case err == nil:
 		return tables[0], nil
 	case c.conn.IsClosed():
 		return nil, err
 	}
-	tables, err = c.show(ctx, "SHOW EXPLANATIONS")
+	tables, err = c.queryWithReconnect(ctx, "SHOW EXPLANATIONS")
 	if err != nil || len(tables[0]) == 0 || tables[0][0]["topic"] != "What is wrong" {
 		return nil, err
 	}
-	return []row{{"severity": string(diagnosis.Warning), "headline": tables[0][0]["text"] + " Run fencepost explain."}}, nil
+	return []row{{"severity": string(diagnosis.SeverityWarning), "headline": tables[0][0]["text"] + " Run fencepost explain."}}, nil
 }
 
-// worstFinding is the top of the screen: the headline and the first step, in about room lines.
-func (m *model) worstFinding(width, room int) (lines []line) {
+// renderWorstFinding returns the top of the screen: the headline of the worst finding and its first step, in about maxLines lines.
+func (m *model) renderWorstFinding(width, maxLines int) (lines []styledLine) {
 	if len(m.findings) == 0 {
 		return nil
 	}
 	worst := m.findings[0]
-	for _, text := range prose.Wrap(prose.Printable(worst["headline"]), width) {
-		lines = append(lines, line{text, styleOfSeverity[diagnosis.Severity(worst["severity"])]})
+	for _, text := range humanize.WrapLines(humanize.ReplaceUnprintableWithSpaces(worst["headline"]), width) {
+		lines = append(lines, styledLine{text, styleOfSeverity[diagnosis.Severity(worst["severity"])]})
 	}
 	if worst["first_step"] == "" {
 		return lines
 	}
 	// A step is shown whole or not at all, because its end may be a warning.
-	if step := prose.WrapAdvice(prose.Printable(worst["first_step"]), width); len(lines)+len(step) < room {
+	if step := humanize.WrapKeepingCommands(humanize.ReplaceUnprintableWithSpaces(worst["first_step"]), width); len(lines)+len(step) < maxLines {
 		for _, text := range step {
-			lines = append(lines, line{text, plain})
+			lines = append(lines, styledLine{text, plainStyle})
 		}
 	}
 	more := "Run fencepost explain for all steps"
 	others := 0
 	for _, f := range m.findings[1:] {
-		if diagnosis.Severity(f["severity"]) != diagnosis.Notice {
+		if diagnosis.Severity(f["severity"]) != diagnosis.SeverityNotice {
 			others++
 		}
 	}
 	if others > 0 {
-		more += ", and for " + prose.Count(others, "more problem")
+		more += ", and for " + humanize.CountWithNoun(others, "more problem")
 	}
-	return append(lines, line{more + ".", plain.Dim(true)})
+	return append(lines, styledLine{more + ".", plainStyle.Dim(true)})
 }

@@ -48,7 +48,7 @@ func TestIncidentsInEveryView(t *testing.T) {
 
 func pageShows(t *testing.T, want *incident.Incident, d *diagnosis.Diagnosis) {
 	var status page.Status
-	status.Fill(want.Survey, d)
+	status.FillFromDiagnosis(want.Survey, d)
 	body, err := page.Render("status", &status)
 	if err != nil {
 		t.Fatal(err)
@@ -64,7 +64,7 @@ func pageShows(t *testing.T, want *incident.Incident, d *diagnosis.Diagnosis) {
 }
 
 func plainTextShows(t *testing.T, want *incident.Incident, d *diagnosis.Diagnosis) {
-	text := web.PlainText(d, "1")
+	text := web.PlainTextStatus(d, "1")
 	same(t, "the plain text's headline", find(text, `^(.*?)\n.*What to do`), want.Problem())
 	same(t, "the plain text's member", find(text, `as this member \((.*?)\) sees`), d.Member)
 	same(t, "the plain text's first step", find(text, `\n  1\. (.*?)\n`), want.FirstStep)
@@ -72,7 +72,7 @@ func plainTextShows(t *testing.T, want *incident.Incident, d *diagnosis.Diagnosi
 
 func explainShows(t *testing.T, want *incident.Incident, d *diagnosis.Diagnosis) {
 	const unwrapped = 10000
-	text := strings.Join(explanation(rowsOf(show.Explanations(d)), unwrapped), "\n")
+	text := strings.Join(formatExplanation(rowsOf(show.ExplanationsTable(d)), unwrapped), "\n")
 	same(t, "explain's headline", find(text, `^\nShard \S+\n\nWhat is wrong\n(.*?)\.\n`), want.Problem())
 	same(t, "explain's first step", find(text, `What to do\n  - (.*?)\n`), cmp.Or(want.FirstStep, "Nothing."))
 	for _, words := range want.Says {
@@ -88,8 +88,8 @@ func explainShows(t *testing.T, want *incident.Incident, d *diagnosis.Diagnosis)
 }
 
 func topShows(t *testing.T, want *incident.Incident, d *diagnosis.Diagnosis) {
-	m := &model{address: "m1", findings: rowsOf(show.Findings(d))}
-	lines := m.lines(100, 30)
+	m := &model{address: "m1", findings: rowsOf(show.FindingsTable(d))}
+	lines := m.renderScreen(100, 30)
 	var screen string
 	for _, l := range lines {
 		screen += l.text + "\n"
@@ -102,7 +102,7 @@ func topShows(t *testing.T, want *incident.Incident, d *diagnosis.Diagnosis) {
 }
 
 func rowsOf(table *show.Table) (rows []row) {
-	for _, r := range table.ByName() {
+	for _, r := range table.RowMaps() {
 		rows = append(rows, row(r))
 	}
 	return rows

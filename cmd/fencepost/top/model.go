@@ -7,49 +7,49 @@ import (
 	"time"
 )
 
-// model is what the screen shows. Keys and answers change it; it does no I/O.
+// model is the state that the screen shows. Key presses and the console's answers change it. It does no I/O.
 type model struct {
-	address  string
-	tab      int
-	at       time.Time // of rows
-	findings []row     // of SHOW FINDINGS
-	shards   []row
-	rows     []row
-	visible  []row  // filtered and sorted
-	chosen   string // the key of the row under the cursor, which follows that row
-	top      int    // the first row on the screen
-	left     int    // the first column on the screen
+	address            string
+	tab                int
+	rowsFetchedAt      time.Time
+	findings           []row // of SHOW FINDINGS
+	shards             []row
+	rows               []row
+	visible            []row  // filtered and sorted
+	selectedRowKey     string // identifies the row under the cursor, so that the cursor follows the row when it moves
+	firstVisibleRow    int    // the first row on the screen
+	firstVisibleColumn int    // the first column on the screen
 
-	sort           int
-	reverse        bool
-	filter         string
-	typing, frozen bool
-	quit           bool
+	sortColumn             int
+	reverse                bool
+	filter                 string
+	isTypingFilter, frozen bool
+	quit                   bool
 
-	fleet, byApplication bool   // of Holders and Queries
-	remarks              string // the console's notices on rows
+	showsFleet, byApplication bool   // toggled by the keys f and a, for the tabs Holders and Queries
+	notices                   string // the notices that the console sent with rows
 
-	question, asked string // asked is the command behind the question
-	confirmed       string // a command that is to be sent
-	message, lost   string
+	confirmPrompt, pendingCommand string // the question on the screen, and the command that a yes confirms
+	confirmedCommand              string // a command that is to be sent
+	message, connectionError      string
 }
 
-func (m *model) query() string {
+func (m *model) refreshSQL() string {
 	t := &tabs[m.tab]
-	sql := "SHOW SHARDS; SHOW " + t.show
+	sql := "SHOW SHARDS; SHOW " + t.showArgument
 	if m.byApplication && t.name == "Queries" {
 		sql += " BY APPLICATION"
 	}
-	if m.fleet && t.keys == 0 {
+	if m.showsFleet && t.keyColumnCount == 0 {
 		sql += " FLEET"
 	}
 	return sql
 }
 
-// columns are those of the tab, with what the keys f and a add in front of the statement.
+// columns returns the current tab's columns. The keys f and a add a column before the last one, which has the query text.
 func (m *model) columns() []string {
 	switch t := &tabs[m.tab]; {
-	case m.fleet && t.name == "Holders":
+	case m.showsFleet && t.name == "Holders":
 		return slices.Insert(slices.Clone(t.columns), len(t.columns)-1, "member")
 	case m.byApplication && t.name == "Queries":
 		return slices.Insert(slices.Clone(t.columns), len(t.columns)-1, "application_name")
@@ -58,75 +58,97 @@ func (m *model) columns() []string {
 	}
 }
 
-// answered takes the answer to query.
-func (m *model) answered(now time.Time, tables [][]row) {
+// applyResults stores the results of the statements of refreshSQL.
+func (m *model) applyResults(now time.Time, tables [][]row) {
 	rows := tables[1]
-	if withFractions(rows); m.tab == 0 {
-		rows = joinPools(rows, tables[2], tables[3], m.rows, now.Sub(m.at).Seconds())
+	mergeWaitMicroseconds(rows)
+	if m.tab == 0 {
+		rows = addPoolStats(rows, tables[2], tables[3], m.rows, now.Sub(m.rowsFetchedAt).Seconds())
 	} else if tabs[m.tab].name == "Queries" {
-		shorten(rows)
+		compactQueryColumns(rows)
 	}
-	m.at, m.shards, m.rows, m.lost = now, tables[0], rows, ""
-	m.arrange()
+	m.rowsFetchedAt = now
+	m.shards = tables[0]
+	m.rows = rows
+	m.connectionError = ""
+	m.filterAndSort()
 }
 
-// failed forgets all about the process: the next answer may come from another one.
-func (m *model) failed(err error) {
-	m.shards, m.rows, m.visible, m.question, m.confirmed, m.lost = nil, nil, nil, "", "", err.Error()
+// clearAfterError records err, and forgets the process's rows and any pending command, because the next answer may come from another
+// process.
+func (m *model) clearAfterError(err error) {
+	m.shards = nil
+	m.rows = nil
+	m.visible = nil
+	m.confirmPrompt = ""
+	m.confirmedCommand = ""
+	m.connectionError = err.Error()
 }
 
-func (m *model) arrange() {
+func (m *model) filterAndSort() {
 	columns, filter := m.columns(), strings.ToLower(m.filter)
 	m.visible = slices.DeleteFunc(slices.Clone(m.rows), func(r row) bool {
 		return !slices.ContainsFunc(columns, func(c string) bool { return strings.Contains(strings.ToLower(r[c]), filter) })
 	})
-	slices.SortStableFunc(m.visible, func(a, b row) int { return compare(a[columns[m.sort]], b[columns[m.sort]]) })
+	slices.SortStableFunc(m.visible, func(a, b row) int { return compareCells(a[columns[m.sortColumn]], b[columns[m.sortColumn]]) })
 	if m.reverse {
 		slices.Reverse(m.visible)
 	}
 }
 
-func (m *model) cursor() int {
-	if m.chosen == "" {
+func (m *model) cursorIndex() int {
+	if m.selectedRowKey == "" {
 		return 0
 	}
-	return max(slices.IndexFunc(m.visible, func(r row) bool { return tabs[m.tab].key(r) == m.chosen }), 0)
+	return max(slices.IndexFunc(m.visible, func(r row) bool { return tabs[m.tab].rowKey(r) == m.selectedRowKey }), 0)
 }
 
-var moves = map[string]int{"Up": -1, "Down": 1, "PgUp": -20, "PgDn": 20, "Home": -1 << 30, "End": 1 << 30}
+var cursorMovesByKey = map[string]int{"Up": -1, "Down": 1, "PgUp": -20, "PgDn": 20, "Home": -1 << 30, "End": 1 << 30}
 
-// press takes a character, or tcell's name of another key.
-func (m *model) press(key string) {
-	switch m.message = ""; {
+// handleKey handles a key press. key is a character, or tcell's name for a special key.
+func (m *model) handleKey(key string) {
+	m.message = ""
+	switch {
 	case key == "Ctrl+C":
 		m.quit = true
-	case m.question != "":
-		if m.question = ""; key == "y" {
-			m.confirmed = m.asked
+	case m.confirmPrompt != "":
+		m.confirmPrompt = ""
+		if key == "y" {
+			m.confirmedCommand = m.pendingCommand
 		}
 	case key == "Esc":
-		m.filter, m.typing = "", false
-	case moves[key] != 0 && len(m.visible) > 0:
-		m.chosen = tabs[m.tab].key(m.visible[min(max(m.cursor()+moves[key], 0), len(m.visible)-1)])
+		m.filter = ""
+		m.isTypingFilter = false
+	case cursorMovesByKey[key] != 0 && len(m.visible) > 0:
+		m.selectedRowKey = tabs[m.tab].rowKey(m.visible[min(max(m.cursorIndex()+cursorMovesByKey[key], 0), len(m.visible)-1)])
 		return
-	case !m.typing:
-		m.command(key)
+	case !m.isTypingFilter:
+		m.handleCommandKey(key)
 	case key == "Enter":
-		m.typing = false
+		m.isTypingFilter = false
 	case key == "Backspace":
 		r := []rune(m.filter)
 		m.filter = string(r[:max(len(r)-1, 0)])
 	case len([]rune(key)) == 1:
 		m.filter += key
 	}
-	m.arrange()
+	m.filterAndSort()
 }
 
-func (m *model) command(key string) {
+func (m *model) handleCommandKey(key string) {
 	n := len(m.columns())
 	open := func(i int) {
-		*m = model{address: m.address, findings: m.findings, shards: m.shards, at: m.at, confirmed: m.confirmed, tab: i, reverse: tabs[i].name == "Elections" || tabs[i].keys == 0,
-			fleet: m.fleet, byApplication: m.byApplication}
+		*m = model{
+			address:          m.address,
+			findings:         m.findings,
+			shards:           m.shards,
+			rowsFetchedAt:    m.rowsFetchedAt,
+			confirmedCommand: m.confirmedCommand,
+			tab:              i,
+			reverse:          tabs[i].name == "Elections" || tabs[i].keyColumnCount == 0,
+			showsFleet:       m.showsFleet,
+			byApplication:    m.byApplication,
+		}
 	}
 	switch key {
 	case "q":
@@ -134,53 +156,60 @@ func (m *model) command(key string) {
 	case "1", "2", "3", "4", "5", "6", "7", "8":
 		open(int(key[0] - '1'))
 	case "f", "a":
-		if t := &tabs[m.tab]; t.keys != 0 || key == "a" && t.name != "Queries" {
+		if t := &tabs[m.tab]; t.keyColumnCount != 0 || key == "a" && t.name != "Queries" {
 			m.message = "f works in Holders and Queries, a in Queries."
 			return
 		}
-		m.fleet, m.byApplication = m.fleet != (key == "f"), m.byApplication != (key == "a")
+		m.showsFleet = m.showsFleet != (key == "f")
+		m.byApplication = m.byApplication != (key == "a")
 		open(m.tab)
 	case "Tab":
 		open((m.tab + 1) % len(tabs))
 	case "Left":
-		m.left = max(m.left-1, 0)
+		m.firstVisibleColumn = max(m.firstVisibleColumn-1, 0)
 	case "Right":
-		m.left = min(m.left+1, n-1)
+		m.firstVisibleColumn = min(m.firstVisibleColumn+1, n-1)
 	case "s":
-		m.sort = (m.sort + 1) % n
+		m.sortColumn = (m.sortColumn + 1) % n
 	case "S":
-		m.sort = (m.sort + n - 1) % n
+		m.sortColumn = (m.sortColumn + n - 1) % n
 	case "r":
 		m.reverse = !m.reverse
 	case "/":
-		m.typing = true
+		m.isTypingFilter = true
 	case " ":
 		m.frozen = !m.frozen
 	case "k", "p":
-		m.ask(key + " " + tabs[m.tab].name)
+		m.promptForCommand(key + " " + tabs[m.tab].name)
 	}
 }
 
-// ask fixes the command now: rows may move before the answer.
-func (m *model) ask(what string) {
+// promptForCommand asks the user to confirm a command for the selected row. It builds the command now, because rows may move before the
+// user answers. keyAndTab is the key and the name of the tab, such as "k Clients".
+func (m *model) promptForCommand(keyAndTab string) {
 	if len(m.visible) == 0 {
 		return
 	}
-	r := m.visible[m.cursor()]
+	r := m.visible[m.cursorIndex()]
 	database := `"` + strings.ReplaceAll(r["database"], `"`, `""`) + `"`
 	switch {
-	case what == "k Clients":
-		m.asked, m.question = "KILL_CLIENT "+r["id"], fmt.Sprintf("End client %s (%s from %s)?", r["id"], r["user"], r["addr"])
-	case what == "k Holders" && (m.fleet || r["client_id"] == ""):
+	case keyAndTab == "k Clients":
+		m.pendingCommand = "KILL_CLIENT " + r["id"]
+		m.confirmPrompt = fmt.Sprintf("End client %s (%s from %s)?", r["id"], r["user"], r["addr"])
+	case keyAndTab == "k Holders" && (m.showsFleet || r["client_id"] == ""):
 		m.message = "k ends only clients of this member: it needs a row with a client, and not the fleet's view."
-	case what == "k Holders":
-		m.asked, m.question = "KILL_CLIENT "+r["client_id"], fmt.Sprintf("End client %s (%s from %s)?", r["client_id"], r["user"], r["addr"])
-	case what == "k Pools":
-		m.asked, m.question = "KILL "+database, "End ALL clients of database "+database+" and pause it?"
-	case what == "p Pools" && r["paused"] == "1":
-		m.asked, m.question = "RESUME "+database, "Resume database "+database+"?"
-	case what == "p Pools":
-		m.asked, m.question = "PAUSE "+database, "Pause database "+database+" for all its users?"
+	case keyAndTab == "k Holders":
+		m.pendingCommand = "KILL_CLIENT " + r["client_id"]
+		m.confirmPrompt = fmt.Sprintf("End client %s (%s from %s)?", r["client_id"], r["user"], r["addr"])
+	case keyAndTab == "k Pools":
+		m.pendingCommand = "KILL " + database
+		m.confirmPrompt = "End ALL clients of database " + database + " and pause it?"
+	case keyAndTab == "p Pools" && r["paused"] == "1":
+		m.pendingCommand = "RESUME " + database
+		m.confirmPrompt = "Resume database " + database + "?"
+	case keyAndTab == "p Pools":
+		m.pendingCommand = "PAUSE " + database
+		m.confirmPrompt = "Pause database " + database + " for all its users?"
 	default:
 		m.message = "k works in Pools, Clients and Holders, p in Pools."
 	}

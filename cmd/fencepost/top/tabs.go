@@ -8,12 +8,12 @@ import (
 	"strings"
 )
 
-// tab is one table. The columns are the console's, the important ones first; the first keys of them name a row. Those
-// without keys can show the whole fleet, and are named by usageKeys.
+// tab is one table of the dashboard. columns lists columns of the console, the important ones first. The first keyColumnCount columns
+// identify a row. A tab whose keyColumnCount is 0 can show the whole fleet, and its rows are identified by fleetTabKeyColumns.
 type tab struct {
-	name, show string
-	keys       int
-	columns    []string
+	name, showArgument string
+	keyColumnCount     int
+	columns            []string
 }
 
 var tabs = []tab{
@@ -27,12 +27,12 @@ var tabs = []tab{
 	{"Queries", "QUERIES", 0, strings.Fields("share calls errors wait_ms server_ms idle_ms database query")},
 }
 
-var usageKeys = strings.Fields("host server_pid database user application_name query_id")
+var fleetTabKeyColumns = strings.Fields("host server_pid database user application_name query_id")
 
-func (t *tab) key(r row) (key string) {
-	names := t.columns[:t.keys]
-	if t.keys == 0 {
-		names = usageKeys
+func (t *tab) rowKey(r row) (key string) {
+	names := t.columns[:t.keyColumnCount]
+	if t.keyColumnCount == 0 {
+		names = fleetTabKeyColumns
 	}
 	for _, c := range names {
 		key += r[c] + "\x00"
@@ -40,24 +40,24 @@ func (t *tab) key(r row) (key string) {
 	return key
 }
 
-func number(s string) float64 {
-	n, _ := strconv.ParseFloat(s, 64) // 0 for a text
+func parseNumberOrZero(s string) float64 {
+	n, _ := strconv.ParseFloat(s, 64) // 0 if s is not a number
 	return n
 }
 
-// withFractions joins PgBouncer's two columns of a wait.
-func withFractions(rows []row) {
+// mergeWaitMicroseconds adds PgBouncer's microsecond columns, wait_us and maxwait_us, to the seconds in wait and maxwait.
+func mergeWaitMicroseconds(rows []row) {
 	for _, r := range rows {
 		for _, c := range []string{"wait", "maxwait"} {
 			if r[c] != "" {
-				r[c] = fmt.Sprintf("%.3f", number(r[c])+number(r[c+"_us"])/1e6)
+				r[c] = fmt.Sprintf("%.3f", parseNumberOrZero(r[c])+parseNumberOrZero(r[c+"_us"])/1e6)
 			}
 		}
 	}
 }
 
-// shorten makes room for the text of a row of SHOW QUERIES.
-func shorten(rows []row) {
+// compactQueryColumns shortens the names and values of the columns of SHOW QUERIES, to leave more space for the query text.
+func compactQueryColumns(rows []row) {
 	for _, r := range rows {
 		r["share"], r["idle_ms"] = r["share_percent"], r["idle_in_transaction_ms"]
 		for _, c := range []string{"wait_ms", "server_ms", "idle_ms"} {
@@ -66,29 +66,32 @@ func shorten(rows []row) {
 	}
 }
 
-// joinPools adds to SHOW POOLS what the other tables say, and the rate since the rows before. It drops the console's own pool.
-func joinPools(pools, latency, databases, before []row, seconds float64) []row {
+// addPoolStats extends the rows of SHOW POOLS with columns from SHOW LATENCY and SHOW DATABASES, and drops the console's own pool. It also
+// computes the transaction rate. For that, the parameter before holds the rows that were fetched the given number of seconds earlier.
+func addPoolStats(pools, latency, databases, before []row, seconds float64) []row {
 	t, byKey, paused := &tabs[0], map[string]row{}, map[string]string{}
 	for _, d := range databases {
 		paused[d["name"]] = d["paused"]
 	}
 	for _, p := range pools {
-		byKey[t.key(p)], p["paused"] = p, paused[p["database"]]
+		byKey[t.rowKey(p)], p["paused"] = p, paused[p["database"]]
 	}
 	for _, l := range latency {
-		if p := byKey[t.key(l)]; p != nil && l["kind"] == "xact" {
+		if p := byKey[t.rowKey(l)]; p != nil && l["kind"] == "xact" {
 			p["count"] = l["count"]
 		} else if p != nil && l["kind"] == "query" {
 			p["p99_us"] = l["p99_us"]
 		}
 	}
 	for _, old := range before {
-		if p := byKey[t.key(old)]; p != nil && seconds > 0 {
-			p["xact/s"] = fmt.Sprintf("%.0f", max(number(p["count"])-number(old["count"]), 0)/seconds)
+		if p := byKey[t.rowKey(old)]; p != nil && seconds > 0 {
+			p["xact/s"] = fmt.Sprintf("%.0f", max(parseNumberOrZero(p["count"])-parseNumberOrZero(old["count"]), 0)/seconds)
 		}
 	}
 	return slices.DeleteFunc(pools, func(p row) bool { return p["database"] == "pgbouncer" })
 }
 
-// compare orders numbers by value and texts by the alphabet.
-func compare(a, b string) int { return cmp.Or(cmp.Compare(number(a), number(b)), cmp.Compare(a, b)) }
+// compareCells orders numbers by value and other text alphabetically.
+func compareCells(a, b string) int {
+	return cmp.Or(cmp.Compare(parseNumberOrZero(a), parseNumberOrZero(b)), cmp.Compare(a, b))
+}

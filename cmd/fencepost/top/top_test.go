@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/actors/admin/prose"
+	"fencepost/actors/admin/humanize"
 	"fencepost/test/kit/script"
 )
 
@@ -28,18 +28,18 @@ func TestScripts(t *testing.T) {
 					tables[line[0]-'0'] = append(tables[line[0]-'0'], r)
 				}
 				now = now.Add(2 * time.Second)
-				m.answered(now, tables)
+				m.applyResults(now, tables)
 			case "press":
 				for key := range strings.FieldsSeq(lines) {
 					if key == "lost" {
-						m.failed(errors.New("EOF"))
-					} else if m.press(key); m.confirmed != "" {
-						out, m.confirmed = out+"sent: "+m.confirmed+"\n", ""
+						m.clearAfterError(errors.New("EOF"))
+					} else if m.handleKey(key); m.confirmedCommand != "" {
+						out, m.confirmedCommand = out+"sent: "+m.confirmedCommand+"\n", ""
 					}
 				}
 			}
-			for _, l := range m.lines(80, 8)[4:] {
-				if text := strings.TrimRight(prose.Printable(l.text), " "); text != "" && text != keys && text != usageHelp {
+			for _, l := range m.renderScreen(80, 8)[4:] {
+				if text := strings.TrimRight(humanize.ReplaceUnprintableWithSpaces(l.text), " "); text != "" && text != defaultKeyHelp && text != fleetTabKeyHelp {
 					out += map[bool]string{true: ">", false: "|"}[l.style.HasReverse()] + text + "\n"
 				}
 			}

@@ -76,7 +76,7 @@ func (r *reader) tooDeep(at string) {
 
 // problem notes what is wrong at a place.
 func (r *reader) problem(at, format string, args ...any) {
-	r.problems = append(r.problems, fmt.Errorf("%s: %s", at, r.withoutPassword(at, fmt.Sprintf(format, args...))))
+	r.problems = append(r.problems, fmt.Errorf("%s: %s", at, r.redactPassword(at, fmt.Sprintf(format, args...))))
 }
 
 // records reads a file, with the lines of files that it includes in their place.
@@ -93,7 +93,7 @@ func (r *reader) records(path, from string, depth int) (all []record) {
 			i++
 			line = strings.TrimSuffix(line, `\`) + strings.TrimSuffix(lines[i], "\r")
 		}
-		r.notePassword(rec.at, line)
+		r.recordPasswordPosition(rec.at, line)
 		if strings.ContainsRune(line, 0) {
 			r.problem(rec.at, "there is a zero byte")
 			continue

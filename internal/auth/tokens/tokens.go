@@ -18,7 +18,7 @@ import (
 
 	"fencepost/internal/auth"
 	"fencepost/internal/guard"
-	"fencepost/internal/seldom"
+	"fencepost/internal/loglimit"
 )
 
 const (
@@ -157,8 +157,8 @@ type printer struct {
 	renewal  *time.Timer
 	failures int
 	err      error
-	retry    time.Time   // no run before it, after a failure
-	told     seldom.Line // of failures
+	retry    time.Time        // no run before it, after a failure
+	told     loglimit.Limiter // of failures
 	closed   bool
 }
 
@@ -231,7 +231,7 @@ func (p *printer) failed(err error) {
 	pause := min(shortest<<min(p.failures, 10), longest)
 	p.failures++
 	p.err, p.retry = err, time.Now().Add(pause)
-	if _, due := p.told.Due(time.Now()); due {
+	if _, due := p.told.ShouldLog(time.Now()); due {
 		p.log.Warn().Err(err).Int("failures", p.failures).Bool("still_valid", p.last.valid()).Msg("password_command failed")
 	}
 	p.renewAfter(pause)

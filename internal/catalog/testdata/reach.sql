@@ -23,6 +23,10 @@ SELECT setseed(0) --> sticks
 SELECT pg_create_physical_replication_slot('a', true, true) --> sticks
 SELECT pg_create_logical_replication_slot('a', 'b', temporary => true) --> sticks
 SELECT pg_create_physical_replication_slot('a', true), pg_create_logical_replication_slot('a', 'b', false) -->
+SELECT pg_copy_physical_replication_slot('a', 'b') --> may_stick
+SELECT pg_copy_logical_replication_slot('a', 'b') --> may_stick
+SELECT pg_copy_logical_replication_slot('a', 'b', true, 'c') --> sticks
+SELECT pg_copy_physical_replication_slot('a', 'b', false) -->
 SELECT unheard_of('app.tenant', 'x', 1.5), t.a --> replaceable,draws,folds,opaque app.tenant
 SELECT DISTINCT ON (a) unheard_of(b) FROM t --> replaceable,draws,folds,opaque
 SELECT * FROM t, unheard_of(a) AS (x int) --> replaceable,draws,folds,opaque

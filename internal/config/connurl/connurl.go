@@ -1,7 +1,7 @@
-// Package connurl reads a PostgreSQL connection URL, and says what it means for Fencepost's settings.
+// Package connurl parses a PostgreSQL connection URL into values for Fencepost's settings.
 //
-// pgconn parses the URL. It turns the TLS parameters into a tls.Config, while the settings need the paths of the files, so
-// parameters.go reads the part after the question mark too.
+// pgconn parses the URL, but turns the TLS parameters into a tls.Config. The settings need the paths of the files instead, so parameters.go
+// also parses the part after the question mark.
 //
 // No error of this package contains the URL's password, even if a typo has moved the password to another part of the URL.
 package connurl
@@ -23,7 +23,7 @@ import (
 
 // URL is a connection URL, completed by libpq's environment variables and default files. A field is empty if none of them sets it.
 type URL struct {
-	// Hosts are the servers as the setting hosts takes them, each with its port. There is at least one.
+	// Hosts lists the servers in the format of the setting hosts, each with its port. There is at least one.
 	Hosts []string
 	// User is never empty.
 	User            string
@@ -40,11 +40,11 @@ type URL struct {
 	passfile string
 }
 
-// Parse reads a URL, and those of libpq's environment variables that say where and how to log in. It returns an error for a parameter
-// that Fencepost cannot honour. It reads the certificates that the URL names, and so blocks on the disk.
+// Parse parses a URL, and completes it from the libpq environment variables that say where and how to log in. It returns an error for a
+// parameter that Fencepost cannot honour. It reads the certificates that the URL names, and so blocks on the disk.
 func Parse(text string) (*URL, error) {
 	text = strings.TrimSpace(text) // A variable that was filled from a file often ends in a newline.
-	userinfo, query, err := split(text)
+	userinfo, query, err := splitURL(text)
 	if err != nil {
 		return nil, err
 	}
@@ -54,7 +54,7 @@ func Parse(text string) (*URL, error) {
 	}
 	parsed, err := pgconn.ParseConfig(text)
 	if err != nil {
-		return nil, withoutURL(err)
+		return nil, redactParseError(err)
 	}
 	if parsed.User == "" {
 		return nil, errors.New("the URL names no user: write postgres://USER@HOST/DATABASE")
@@ -64,26 +64,26 @@ func Parse(text string) (*URL, error) {
 		User:            parsed.User,
 		Database:        parsed.Database,
 		ApplicationName: params["application_name"],
-		Target:          targets[params["target_session_attrs"]],
+		Target:          targetBySessionAttrs[params["target_session_attrs"]],
 		ConnectTimeout:  parsed.ConnectTimeout,
 		ChannelBinding:  params["channel_binding"],
-		passfile:        cmp.Or(params["passfile"], inHome(".pgpass")),
+		passfile:        cmp.Or(params["passfile"], pathInHomeDir(".pgpass")),
 	}
 	_, passwordOfUserinfo, _ := strings.Cut(userinfo, ":")
 	u.HasPassword = passwordOfUserinfo != "" || strings.Contains("&"+query, "&password=")
-	if u.HasPassword || params["password"] != "" { // Otherwise pgconn has searched the password file, but only for the first host.
+	if u.HasPassword || params["password"] != "" { // Otherwise parsed.Password is from the password file, for the first host only.
 		u.password = config.NewSecret(parsed.Password)
 	}
 	u.TLS, err = readTLS(params)
 	return u, err
 }
 
-var errAmbiguous = errors.New("the URL has an @ or a ? in the wrong place. In a user name or a password, " +
+var errMisplacedDelimiter = errors.New("the URL has an @ or a ? in the wrong place. In a user name or a password, " +
 	"write %40 for @, %2F for / and %3F for ?")
 
-// split cuts a URL where libpq does. It refuses the typos that libpq would take for the name of a user, a host or a database, because
-// those names are logged.
-func split(text string) (userinfo, query string, err error) {
+// splitURL splits a URL at the same places as libpq. It rejects typos that would make libpq take other text for the name of a user, a host
+// or a database, because those names are logged.
+func splitURL(text string) (userinfo, query string, err error) {
 	scheme, rest, _ := strings.Cut(text, "://")
 	if scheme != "postgres" && scheme != "postgresql" {
 		return "", "", errors.New("a URL must begin with postgres:// or postgresql://, as in postgres://USER@HOST1,HOST2/DATABASE")
@@ -96,7 +96,7 @@ func split(text string) (userinfo, query string, err error) {
 	hosts, _, _ := strings.Cut(location, "/")
 	switch {
 	case strings.Contains(user, "?") || strings.Contains(location, "@"):
-		err = errAmbiguous
+		err = errMisplacedDelimiter
 	case strings.Contains(location, "="):
 		err = errors.New("the URL's first parameter must follow a question mark, as in postgres://USER@HOST/DATABASE?sslmode=require")
 	case hosts != "" && slices.Contains(strings.Split(hosts, ","), ""):
@@ -108,8 +108,9 @@ func split(text string) (userinfo, query string, err error) {
 // quotedInput matches the pieces of a malformed URL that pgconn's errors quote.
 var quotedInput = regexp.MustCompile(`(:| in) "(?s:.*)"`)
 
-// withoutURL rewords an error of pgconn, which hides a password only where it can recognize one.
-func withoutURL(err error) error {
+// redactParseError rewords a parse error of pgconn so that it quotes no part of the URL. pgconn itself hides a password only where it can
+// recognize one.
+func redactParseError(err error) error {
 	parseErr, ok := errors.AsType[*pgconn.ParseConfigError](err)
 	if !ok {
 		return errors.New("the URL cannot be used")

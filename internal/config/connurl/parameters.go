@@ -14,34 +14,35 @@ import (
 // parameters are the values after a URL's question mark, by name.
 type parameters map[string]string
 
-// honoured are the parameters that work with any value that pgconn accepts.
-var honoured = []string{
+// supportedParameters are the parameters that work with any value that pgconn accepts.
+var supportedParameters = []string{
 	"host", "port", "user", "dbname", "password", "passfile", "application_name", "connect_timeout", "channel_binding",
 	"sslmode", "sslrootcert", "sslcert", "sslkey", "sslcrl",
 }
 
-// targets has the values of target_session_attrs. "any" is libpq's default, so it means the same as no value: the primary.
-var targets = map[string]config.Target{
+// targetBySessionAttrs maps the values of target_session_attrs to targets. "any" is libpq's default, so it means the same as no value: the
+// primary.
+var targetBySessionAttrs = map[string]config.Target{
 	"any": "", "read-write": "", "primary": "", "standby": config.TargetStandby, "prefer-standby": config.TargetPreferStandby,
 }
 
-// honouredValues are the parameters that work only with some values.
-var honouredValues = map[string][]string{
-	"target_session_attrs": slices.Sorted(maps.Keys(targets)),
+// partlySupportedParameters maps the parameters that work only with some values to those values.
+var partlySupportedParameters = map[string][]string{
+	"target_session_attrs": slices.Sorted(maps.Keys(targetBySessionAttrs)),
 	"gssencmode":           {"disable", "prefer"},
 	"sslnegotiation":       {"postgres"},
 }
 
-// validValues has the parameters whose wrong values pgconn refuses without naming the right ones.
+// validValues lists the valid values of the parameters for which pgconn rejects a wrong value without naming the right ones.
 var validValues = map[string][]string{
 	"sslmode":         {"disable", "allow", "prefer", "require", "verify-ca", "verify-full"},
 	"channel_binding": {"disable", "prefer", "require"},
 }
 
-// variables are those of libpq that say how to log in, with their parameters. Some are listed only to be refused, because ignoring them
-// would weaken a login. pgconn applies the variables for the host, port, user, database and timeout. Those that describe a session, such
-// as PGOPTIONS, are left to the clients.
-var variables = map[string]string{
+// parameterByEnvVariable maps the libpq environment variables that say how to log in to their URL parameters. Some variables are listed
+// only to be rejected, because ignoring them would weaken a login. pgconn itself applies the variables for the host, port, user, database
+// and timeout. Variables that describe a session, such as PGOPTIONS, are left to the clients.
+var parameterByEnvVariable = map[string]string{
 	"PGPASSWORD": "password", "PGPASSFILE": "passfile", "PGCHANNELBINDING": "channel_binding",
 	"PGSSLMODE": "sslmode", "PGSSLROOTCERT": "sslrootcert", "PGSSLCERT": "sslcert", "PGSSLKEY": "sslkey", "PGSSLCRL": "sslcrl",
 	"PGGSSENCMODE": "gssencmode", "PGSSLNEGOTIATION": "sslnegotiation",
@@ -51,28 +52,28 @@ var variables = map[string]string{
 	"PGSSLMINPROTOCOLVERSION": "ssl_min_protocol_version",
 }
 
-// readParameters returns those of a URL's query, and of the environment where the query has none. Its error names all that Fencepost
-// cannot honour.
+// readParameters returns the parameters in a URL's query. A parameter that the query lacks is taken from its environment variable. The
+// error names every parameter and variable that Fencepost cannot honour.
 func readParameters(query string) (parameters, error) {
 	params := parseQuery(query)
 	var refused []string
 	for _, name := range slices.Sorted(maps.Keys(params)) {
-		if !params.canHonour(name) {
-			refused = append(refused, describe("the URL's parameter "+name, name))
+		if !params.isSupported(name) {
+			refused = append(refused, unsupportedMessage("the URL's parameter "+name, name))
 		}
 	}
 	if refused != nil && strings.Contains(query, "@") { // The names may be parts of a password.
-		return nil, errAmbiguous
+		return nil, errMisplacedDelimiter
 	}
-	for _, variable := range slices.Sorted(maps.Keys(variables)) {
-		name := variables[variable]
+	for _, variable := range slices.Sorted(maps.Keys(parameterByEnvVariable)) {
+		name := parameterByEnvVariable[variable]
 		_, isInURL := params[name]
 		if isInURL || os.Getenv(variable) == "" {
 			continue
 		}
 		params[name] = os.Getenv(variable)
-		if !params.canHonour(name) {
-			refused = append(refused, describe("the environment variable "+variable, name))
+		if !params.isSupported(name) {
+			refused = append(refused, unsupportedMessage("the environment variable "+variable, name))
 		}
 	}
 	if refused != nil {
@@ -81,11 +82,12 @@ func readParameters(query string) (parameters, error) {
 	return params, params.checkValues()
 }
 
-// checkValues does not repeat a wrong value, which a typo may have joined with the password.
+// checkValues returns an error if one of the parameters in validValues has a value that is not listed there. The error does not quote the
+// value, which a typo may have joined with the password.
 func (p parameters) checkValues() error {
-	for _, variable := range slices.Sorted(maps.Keys(variables)) {
-		name := variables[variable]
-		isLeftToPgconn := p[name] == "" || strings.Contains(p[name], "=") // It has a default, or reports the missing ampersand.
+	for _, variable := range slices.Sorted(maps.Keys(parameterByEnvVariable)) {
+		name := parameterByEnvVariable[variable]
+		isLeftToPgconn := p[name] == "" || strings.Contains(p[name], "=") // pgconn has a default, or reports the missing ampersand.
 		if values := validValues[name]; values != nil && !isLeftToPgconn && !slices.Contains(values, p[name]) {
 			return fmt.Errorf("%s must be one of %s: correct it in the URL or in %s", name, strings.Join(values, ", "), variable)
 		}
@@ -93,7 +95,8 @@ func (p parameters) checkValues() error {
 	return nil
 }
 
-// parseQuery skips a malformed parameter, which pgconn then reports. url.ParseQuery would take a plus sign for a space.
+// parseQuery parses the part of a URL after the question mark. It skips a malformed parameter, which pgconn then reports. url.ParseQuery is
+// not used because it would decode a plus sign as a space.
 func parseQuery(query string) parameters {
 	params := parameters{}
 	for pair := range strings.SplitSeq(query, "&") {
@@ -102,7 +105,7 @@ func parseQuery(query string) parameters {
 		value, valueErr := url.PathUnescape(strings.TrimSpace(rawValue))
 		switch {
 		case !hasValue || nameErr != nil || valueErr != nil:
-		case name == "ssl" && value == "true": // libpq accepts this spelling of JDBC's.
+		case name == "ssl" && value == "true": // libpq accepts this spelling from JDBC.
 			params["sslmode"] = "require"
 		default:
 			params[name] = value
@@ -111,13 +114,14 @@ func parseQuery(query string) parameters {
 	return params
 }
 
-func (p parameters) canHonour(name string) bool {
-	return slices.Contains(honoured, name) || slices.Contains(honouredValues[name], p[name])
+func (p parameters) isSupported(name string) bool {
+	return slices.Contains(supportedParameters, name) || slices.Contains(partlySupportedParameters[name], p[name])
 }
 
-// describe says why a parameter is refused. subject says where it was found.
-func describe(subject, name string) string {
-	if values := honouredValues[name]; values != nil {
+// unsupportedMessage returns the reason why the URL parameter with the given name is rejected. The message begins with the text in subject,
+// which says whether the value came from the URL or the environment.
+func unsupportedMessage(subject, name string) string {
+	if values := partlySupportedParameters[name]; values != nil {
 		return subject + " is supported only with these values: " + strings.Join(values, ", ")
 	}
 	return subject + " is not supported"

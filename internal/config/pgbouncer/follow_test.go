@@ -169,7 +169,7 @@ func TestAdviceNamesTheKeysOfTheINI(t *testing.T) {
 }
 
 func TestInterruptedRequestsWaitAsWithInit(t *testing.T) {
-	if !strings.Contains(config.RecommendedProcessSettings, "failover_max_reconnect = "+quote(failoverWait)) {
+	if !strings.Contains(config.RecommendedProcessSettings, "failover_max_reconnect = "+quote(defaultFailoverMaxReconnect)) {
 		t.Error("init recommends another failover_max_reconnect")
 	}
 	for _, c := range []struct {

@@ -24,10 +24,10 @@ type entry struct {
 const maxIncludes = 10
 
 // readINI returns the settings of a file and of those it includes (%include, relative to the working directory, as
-// PgBouncer has it), in order; of a key that is there twice the last. strays are the places of textfile.StrayCR. The error names
+// PgBouncer has it), in order; of a key that is there twice the last. strays are the places of textfile.FirstStrayCRLine. The error names
 // file and line.
-func readINI(path string, o options) (entries []entry, strays []string, err error) {
-	r := iniReader{options: o}
+func readINI(path string, o importOptions) (entries []entry, strays []string, err error) {
+	r := iniReader{importOptions: o}
 	if err := r.file(path, 0); err != nil {
 		return nil, nil, err
 	}
@@ -45,7 +45,7 @@ func readINI(path string, o options) (entries []entry, strays []string, err erro
 }
 
 type iniReader struct {
-	options
+	importOptions
 	section string
 	entries []entry
 	strays  []string
@@ -59,7 +59,7 @@ func (r *iniReader) file(path string, depth int) error {
 	if err != nil {
 		return err
 	}
-	if n := textfile.StrayCR(data); n > 0 {
+	if n := textfile.FirstStrayCRLine(data); n > 0 {
 		r.strays = append(r.strays, fmt.Sprintf("%s:%d", filepath.Base(path), n))
 	}
 	for i, line := range strings.Split(string(data), "\n") {
@@ -81,7 +81,7 @@ func (r *iniReader) file(path string, depth int) error {
 			continue
 		}
 		key, rest, err := cutKey(line)
-		if err != nil && r.isForConsole && !config.MentionsAddress(line) {
+		if err != nil && r.isForConsole && !config.MentionsListenKey(line) {
 			continue
 		}
 		if err != nil {
@@ -101,7 +101,7 @@ func (r *iniReader) include(at, path string, depth int) error {
 	case r.isForConsole && !mayHaveAddress:
 		return nil
 	case spacedComment.MatchString(path):
-		return fmt.Errorf("%s: %%include: %s", at, commentRule)
+		return fmt.Errorf("%s: %%include: %s", at, inlineCommentWarning)
 	}
 	return fmt.Errorf("%s: %w", at, err)
 }
@@ -151,7 +151,7 @@ var nextPair = regexp.MustCompile(`^[ \t]+\w+[ \t]*=`)
 // pairs splits a connection string, key=value with values in single quotes where they need them.
 func pairs(e entry) (all []entry, err error) {
 	if first, _, _ := strings.Cut(e.value, "="); strings.Contains(first, "://") {
-		if err := urlError(e.at, e.value); err != nil {
+		if err := errorIfURL(e.at, e.value); err != nil {
 			return nil, err
 		}
 	}
@@ -160,7 +160,7 @@ func pairs(e entry) (all []entry, err error) {
 		key, rest, ok := strings.Cut(s, "=")
 		if key = strings.TrimSpace(key); !ok || key == "" || strings.ContainsAny(key, " \t'") {
 			if strings.IndexAny(s, ";#") == 0 || mayBeInComment {
-				return nil, fmt.Errorf("%s: %s: %s", e.at, e.key, commentRule)
+				return nil, fmt.Errorf("%s: %s: %s", e.at, e.key, inlineCommentWarning)
 			}
 			return nil, fmt.Errorf("%s: %s is not a list of key=value. Remove the spaces from a list of hosts, and put any other value with spaces in single quotes", e.at, e.key) // the text may hold a password
 		}

@@ -19,15 +19,15 @@ import (
 func (im *importer) setting(e entry, section reflect.Type) {
 	i := slices.IndexFunc(reflect.VisibleFields(section), func(f reflect.StructField) bool { return f.Tag.Get("key") == e.key })
 	if i < 0 {
-		im.line("# without effect: %s", quote(e.key))
-		im.note(e, "has no effect; "+config.InsteadOf(e.key))
+		im.writeLine("# without effect: %s", quote(e.key))
+		im.addWarning(e, "has no effect; "+config.PgBouncerKeyAlternative(e.key))
 		return
 	}
 	value, ok := write(e, reflect.New(section.Field(i).Type).Interface())
 	if !ok {
-		im.note(e, fmt.Sprintf("%q is not understood", e.value))
+		im.addWarning(e, fmt.Sprintf("%q is not understood", e.value))
 	}
-	im.line("%s = %s", e.key, value)
+	im.writeLine("%s = %s", e.key, value)
 }
 
 // write returns a value as TOML has it, for a field of the type that field points to. What is not understood stays as it is, for the
@@ -91,11 +91,11 @@ var zeros = map[string]string{"default_pool_size": "100000", "pool_size": "10000
 
 // respelled gives a setting the name and value that mean the same here.
 func respelled(e entry) entry {
-	e.key = cmp.Or(renamed[e.key], e.key)
+	e.key = cmp.Or(renamedKeys[e.key], e.key)
 	switch {
 	case e.value == "":
 	case e.key == "listen_addr":
-		e.value = listenList(e.value)
+		e.value = normalizeListenAddr(e.value)
 	case e.value == "0":
 		e.value = cmp.Or(zeros[e.key], "0")
 	case e.key == "tcp_defer_accept" && strings.Trim(e.value, "0123456789") == "": // old files have seconds

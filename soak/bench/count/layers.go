@@ -20,7 +20,7 @@ var layers = []layer{
 	{"session", regexp.MustCompile(`^fencepost/(actors/frontend|internal/replay)\b`)},
 	{"pool", regexp.MustCompile(`^fencepost/actors/(lane|shard)\b`)},
 	{"answers", regexp.MustCompile(`^fencepost/(actors/backend|internal/conversation)\b`)},
-	{"counting", regexp.MustCompile(`^fencepost/internal/queries\b`)},
+	{"counting", regexp.MustCompile(`^fencepost/internal/querystats\b`)},
 	{"other", regexp.MustCompile(``)},
 }
 

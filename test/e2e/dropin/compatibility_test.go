@@ -39,8 +39,9 @@ var verdicts = map[string]string{
 	"SUSPEND":                   "differs | logins continue, and it stays in effect after the console disconnects",
 	"SHOW MEM":                  "differs | no rows", "SHOW DNS_ZONES": "differs | no rows", "SHOW PEER_POOLS": "differs | no rows",
 	"SHOW SOCKETS": "differs | the columns of buffers are 0", "SHOW ACTIVE_SOCKETS": "differs | as `SHOW SOCKETS`",
-	"SHOW STATS": "differs | the server parse count is a copy of the client parse count", "SHOW STATS_TOTALS": "differs | as `SHOW STATS`",
-	"SHOW STATS_AVERAGES": "differs | as `SHOW STATS`", "SHOW TOTALS": "differs | as `SHOW STATS`", "SHOW VERSION": "differs | it also names Fencepost",
+	"SHOW STATS":        "differs | the server parse count is a copy of the client parse count, and the average wait time is per second",
+	"SHOW STATS_TOTALS": "differs | as `SHOW STATS`", "SHOW STATS_AVERAGES": "differs | as `SHOW STATS`",
+	"SHOW TOTALS": "differs | as `SHOW STATS`", "SHOW VERSION": "differs | it also names Fencepost",
 	"SHOW CLIENTS": "differs | includes clients that are still logging in; `prepared_statements` is 0", "SHOW SERVERS": "differs | `prepared_statements` is 0",
 	"--reboot": "differs | clients stay with the old process",
 	"SIGINT":   "differs | idle clients are disconnected at once; the port stays open for cancels",
@@ -94,9 +95,9 @@ func TestCompatibilityPage(t *testing.T) {
 			switch kind {
 			case "keys":
 				if verdict = cmp.Or(verdicts[name], settings[name], "not"); !strings.Contains(verdict, "|") {
-					verdict += " | " + strings.TrimPrefix(config.InsteadOf(name), "remove it: ")
+					verdict += " | " + strings.TrimPrefix(config.PgBouncerKeyAlternative(name), "remove it: ")
 				}
-				Same(t, name+" is known", settings[name]+config.InsteadOf(name) != "", true)
+				Same(t, name+" is known", settings[name]+config.PgBouncerKeyAlternative(name) != "", true)
 			case "commands": // a known one is refused to a user who may only look
 				order(b, "SET stats_users="+AnyUser)
 				_, err := b.Client("database", "pgbouncer").Query(name + " a=b")

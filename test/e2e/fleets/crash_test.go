@@ -15,7 +15,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"fencepost/actors/shard/store"
+	"fencepost/actors/shard/statefile"
 	"fencepost/soak/fleet"
 	"fencepost/soak/fleet/network"
 	"fencepost/soak/rig/pgcluster"
@@ -100,7 +100,7 @@ func TestWriteOffOutlastsARestart(t *testing.T) {
 	restart := func(changes uint32) {
 		for _, m := range survivors {
 			Await(t, "the state file is current", func() bool {
-				saved := store.Disk{}.Load(p.StateFile(m.Name), zerolog.Nop()).Missing.Values()
+				saved := statefile.Disk{}.Load(p.StateFile(m.Name), zerolog.Nop()).MissingMembers.Values()
 				return len(saved) == 1 && saved[0].Changes == changes
 			})
 		}

@@ -52,6 +52,46 @@ func TestReportOutlastsAnAddressThatLeadsBack(t *testing.T) {
 	}
 }
 
+// A member hears of a promotion before any server has answered it, so it cannot tell yet that the report is about its cluster. Its shard is
+// then renamed, and no other member repeats the report under the new name.
+func TestRenamedShardKeepsAnEarlyReport(t *testing.T) {
+	t.Parallel()
+	l := StartFleet(t, fleet.Config{Members: 2, Lines: LoginWait, Fleet: []string{`fleet_join_wait = "5m"`}})
+	m, old, next := l.Members[0], l.Servers[0], l.Servers[1]
+	Must(t, m.Stop())
+	for _, s := range l.Servers {
+		Must(t, l.Net.Cut(m.Name, l.ServerName(s)))
+	}
+	Promoted(t, next.Node)
+	ShardShows(t, l.Members[1], "floor", "2")
+	began := time.Now()
+	Must(t, m.Start(t.Context()))
+	Await(t, "the member has heard the fleet", func() bool { return len(m.Lines(began, "received the other members' checks")) > 0 })
+	Must(t, m.Rewrite(strings.ReplaceAll(File(t, m.File), "main", "renamed")))
+	_, err := m.Console(t.Context(), "RELOAD")
+	Must(t, err)
+
+	w := l.Write("transaction", 2, m.Addr)
+	defer w.End()
+	Must(t, l.Net.Heal(m.Name, l.ServerName(old)))
+	var shard map[string]string
+	Await(t, "the old primary has answered", func() bool {
+		rows, err := m.Console(t.Context(), "SHOW SHARDS")
+		Must(t, err)
+		shard = rows[0]
+		return shard["floor"] != "NULL"
+	})
+	if shard["floor"] != "2" || shard["elected"] != "NULL" {
+		t.Fatalf("beside the old primary: %v", shard)
+	}
+	Must(t, l.Net.Heal(m.Name, l.ServerName(next)))
+	Should(t, w.Await(t.Context(), next.Port, began))
+	w.End()
+	if n, _ := Late(w, old, began); n > 0 {
+		t.Errorf("the old primary acknowledged %d writes after the report", n)
+	}
+}
+
 // listing has the first member list the standby in another way than the second does.
 func listing(standby func(addr string) []any) fleet.Config {
 	return fleet.Config{Members: 2, Lines: LoginWait, Change: func(i int, s product.Settings) {

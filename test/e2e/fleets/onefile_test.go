@@ -88,7 +88,7 @@ func (f *sharedFile) startNumbered(path string, peerID uint16) Place {
 	return at
 }
 
-func peerIDOf(c *Raw) uint16 { return cancelkey.Peer(wire.CancelKey{PID: c.PID}) }
+func peerIDOf(c *Raw) uint16 { return cancelkey.PeerIDOf(wire.CancelKey{PID: c.PID}) }
 
 func cancelsThrough(t *testing.T, c *Raw, members ...Place) {
 	t.Helper()

@@ -69,7 +69,7 @@ func sharesAFleet(t *testing.T, release string) {
 		caller.Asks(t, fmt.Sprintf("SELECT pg_terminate_backend(%d)", target.PID), "t")
 	} else {
 		// The member does not answer a request about a process ID, so the caller must not get true.
-		caller.Says(t, "E[55000] Z[I]", Query(fmt.Sprintf("SELECT pg_terminate_backend(%d)", target.PID|cancelkey.MinID)))
+		caller.Says(t, "E[55000] Z[I]", Query(fmt.Sprintf("SELECT pg_terminate_backend(%d)", target.PID|cancelkey.MinProcessID)))
 		target.Asks(t, "SELECT 1", "1")
 	}
 	caller.Terminate()

@@ -204,7 +204,7 @@ func (o offer) source(t *testing.T, root string, anyText bool) {
 				o.add("route %s", text)
 			case strings.Contains(name, "pgerr/") && code.MatchString(text) && strings.ContainsAny(text, "0123456789"):
 				o.add("sqlstate %s", text)
-			case strings.HasSuffix(name, "/sentences.go"): // names events, and logs none
+			case strings.HasSuffix(name, "/sentences.go"), strings.HasSuffix(name, "/memberlistlog.go"): // These name events, and log none.
 				if !anyText && pair != nil && pair.Key == n && len(around) == 5 && strings.Contains(text, " ") {
 					o.add("event %s", text)
 				}

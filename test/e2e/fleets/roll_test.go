@@ -11,7 +11,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"fencepost/actors/shard/store"
+	"fencepost/actors/shard/statefile"
 	"fencepost/soak/fleet"
 	"fencepost/soak/rig/pgcluster"
 	"fencepost/soak/rig/poll"
@@ -85,7 +85,7 @@ func TestMissingMemberOutlastsARestart(t *testing.T) {
 	m, cut := p.Members[0], p.Members[1]
 	restart := func(missing int) {
 		Await(t, "the state file is current", func() bool {
-			return len(store.Disk{}.Load(p.StateFile(m.Name), zerolog.Nop()).Missing.Values()) == missing
+			return len(statefile.Disk{}.Load(p.StateFile(m.Name), zerolog.Nop()).MissingMembers.Values()) == missing
 		})
 		Must(t, errors.Join(m.Stop(), m.Start(t.Context())))
 		ShardShows(t, m, "elected", p.Servers[0].Front)

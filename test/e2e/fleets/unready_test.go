@@ -1,6 +1,7 @@
 package fleets
 
 import (
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -24,6 +25,8 @@ func TestLeavingMemberCountsOnNoUnreadyMember(t *testing.T) {
 				restartWithoutRoute(t, l, cut)
 			}
 			Must(t, leaving.Signal(syscall.SIGTERM))
+			// The member is also ready before it has handled the signal, and then unready until it has asked its neighbour.
+			Await(t, "the shutdown begins", func() bool { return strings.Contains(leaving.Log(), "shutting down") })
 			if !losesRouteFirst {
 				awaitReadiness(t, leaving, false, "its signal")
 				restartWithoutRoute(t, l, cut)

@@ -7,11 +7,11 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/internal/catalog"
-	"fencepost/internal/outcome"
+	"fencepost/internal/commitoutcome"
+	"fencepost/internal/connreserve"
 	"fencepost/internal/ownsql"
 	"fencepost/internal/replay"
 	"fencepost/internal/role"
-	"fencepost/internal/room"
 	"fencepost/internal/state"
 	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/relay"
@@ -119,7 +119,7 @@ func (s *site) serverErrors() (lines []string) {
 
 // tour has Fencepost send each kind of its own SQL, and checks that it has. A new kind belongs here.
 func (s *site) tour() {
-	s.awaitSQL(role.AuroraCheck, role.ProbeQuery)
+	s.awaitSQL(role.DetectAuroraQuery, role.ProbeQuery)
 	s.tourLogins()
 	s.tourSessions()
 	s.tourTempBuffers()
@@ -141,9 +141,9 @@ func (s *site) tourLogins() {
 	c.Asks(t, "SHOW work_mem", "7MB")
 	c.Says(t, "T D[primary] C[SELECT 1] Z[I]", Query("SHOW fencepost.reads"))
 	s.KnowsCatalog(c)
-	s.awaitSQL(catalog.LoginQuery, catalog.SampleQuery, LookMark, "NONE;"+role.IdentityQuery, "current_setting(n, true)")
+	s.awaitSQL(catalog.LoginStateQuery, catalog.FunctionSampleQuery, LookMark, "NONE;"+role.IdentityQuery, "current_setting(n, true)")
 	if s.hasLoginTriggers() {
-		s.awaitSQL(catalog.LoginCodeQuery)
+		s.awaitSQL(catalog.LoginTriggerCodeQuery)
 	}
 
 	s.Set(`catalog_interval = "100ms"`)
@@ -167,13 +167,13 @@ func (s *site) tourSessions() {
 	}
 	c.Does(t, "CREATE FUNCTION public.unread() RETURNS int LANGUAGE sql AS 'SELECT 1'; SELECT public.unread()")
 	c.Terminate()
-	s.awaitSQL(state.PrivilegedQuery([]string{"search_path"}), "WITH declared AS", "AS guesses", "WITH RECURSIVE r(source",
-		state.ThingsQuery(state.AllCatalogs), state.LocksQuery, "pg_get_userbyid(", "pg_catalog.concat_ws(")
+	s.awaitSQL(state.PrivilegedSettingsQuery([]string{"search_path"}), "WITH declared AS", "AS guesses", "WITH RECURSIVE r(source",
+		state.SessionObjectsQuery(state.CanReadAllCatalogs), state.CountLocksQuery, "pg_get_userbyid(", "pg_catalog.concat_ws(")
 
 	// Fencepost sends these only in rare cases, and their text is fixed.
 	direct := MustLogin(t, s.Direct())
 	defer direct.Terminate()
-	direct.Does(t, state.Reset, state.Reseed, state.CloseRemoteSessions, catalog.UserMappingQuery, role.BriefQuery)
+	direct.Does(t, state.ResetSessionSQL, state.ReseedRandomSQL, state.DisconnectFDWSQL, catalog.UserMappingQuery, role.AuroraRecheckQuery)
 }
 
 func (s *site) tourChannels() {
@@ -184,16 +184,16 @@ func (s *site) tourChannels() {
 	second := MustLogin(s.T, s.Mode("fenced"))
 	defer second.Terminate()
 	second.Does(s.T, "LISTEN news")
-	s.awaitSQL("convert_to(pg_listening_channels", "fencepost channels", room.FreePlacesQuery)
+	s.awaitSQL("convert_to(pg_listening_channels", "fencepost channels", connreserve.FreeSlotsQuery)
 }
 
 func (s *site) tourStandby() {
 	c := MustLogin(s.T, s.Mode("fresh"))
 	defer c.Terminate()
-	for _, sql := range []string{role.PositionQuery, role.ReplayQuery, role.UncommittedQuery} {
+	for _, sql := range []string{role.PrimaryPositionQuery, role.StandbyPositionQuery, role.UncommittedOnStandbyQuery} {
 		s.repeatUntil(sql, func() { c.Asks(s.T, "SELECT n FROM public.one", "1") })
 	}
-	s.repeatUntil(catalog.CustomDefaultsQuery([]string{"app.region"}), func() { c.Does(s.T, "TABLE public.region") })
+	s.repeatUntil(catalog.CustomSettingDefaultsQuery([]string{"app.region"}), func() { c.Does(s.T, "TABLE public.region") })
 	report := MustLogin(s.T, s.Transaction(), "options", "-c fencepost.reads=lagging")
 	defer report.Terminate()
 	s.repeatUntil("advisory locks and sequences on a standby", func() {
@@ -211,7 +211,7 @@ func (s *site) block(c *Raw, sql string) (release func()) {
 }
 
 func (s *site) tourTempBuffers() {
-	s.repeatUntil(state.TryTempBuffers, func() {
+	s.repeatUntil(state.ProbeTempBuffersSQL, func() {
 		c := MustLogin(s.T, s.Session())
 		defer c.Terminate()
 		c.Does(s.T, "SET temp_buffers = '16MB'", "DO 'BEGIN END'")
@@ -238,7 +238,7 @@ func (s *site) tourSignals() {
 	c.Does(s.T, "BEGIN", "SELECT 1")
 	c.Asks(s.T, call, "t")
 	c.Does(s.T, "COMMIT")
-	s.awaitSQL(ownsql.SignalPermission)
+	s.awaitSQL(ownsql.CancelPermissionQuery)
 }
 
 // In a full pool, only the side connection can get a ping its answer.
@@ -272,7 +272,7 @@ func (s *site) tourLostCommit() {
 	Must(s.T, c.Send(Query("COMMIT")))
 	s.Eventually(1, "wait_event = 'advisory'")
 	s.relay.Reset()
-	s.awaitSQL(outcome.ServerQuery, outcome.ReceiptQuery, "THEN txid_status(", "pg_terminate_backend(pid)", outcome.PauseQuery)
+	s.awaitSQL(commitoutcome.ReceiptSupportQuery, commitoutcome.ReceiptQuery, "THEN txid_status(", "pg_terminate_backend(pid)", commitoutcome.RetrySleepQuery)
 	release()
 	Must(s.T, c.Expect("C[COMMIT] Z[I]"))
 	s.awaitSQL("lo_create(")

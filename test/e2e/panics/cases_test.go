@@ -39,7 +39,7 @@ func TestPanicInTheLogOfAFullPool(t *testing.T) {
 	writers := v.write("transaction")
 	v.order(trap.Always, inFullPool)
 	release := v.fill("transaction")
-	v.awaitLog("panic recovered", inFullPool, "crowdlog.go")
+	v.awaitLog("panic recovered", inFullPool, "fullpoollog.go")
 	Should(t, v.run("other", "SELECT 1"))
 	v.lab.Waiting(2)
 	release()

@@ -21,7 +21,7 @@ import (
 	"fencepost/test/e2e/panics/trap"
 )
 
-const inChecker = "Started conflicts.checker"
+const inChecker = "Started recoveryconflict.standbyChecker"
 
 // Every site panics once under load, once after a failover whose old primary stays writable, once at a shutdown, and once at a start.
 func TestPanicsEverywhere(t *testing.T) {

@@ -27,10 +27,10 @@ import (
 const (
 	inLoading    = "function config.Config.Reload"
 	inReload     = "function supervisor.Fencepost.reshard"
-	inFullPool   = "function admin.Console.logCrowds"
+	inFullPool   = "function admin.Console.logFullPools"
 	inElection   = "function election.Machine.Step"
 	inCheckout   = "function lane.Lane.checkout"
-	inBarrier    = "function barrier.gate.await"
+	inBarrier    = "function barrier.shardBarrier.onAwaitStandby"
 	inSessionEnd = "function frontend.Frontend.closeInOrder"
 	inHTTP       = "function web.Server.healthz"
 	inCollector  = "function metrics.Collector.collect"
@@ -39,8 +39,8 @@ const (
 var functions = []string{inLoading, inReload, inFullPool, inElection, inCheckout, inBarrier, inSessionEnd, inHTTP, inCollector}
 
 // kinds are those of the sites at the calls of package guard.
-var kinds = map[string]string{"guard.Go": "goroutine", "guard.Loop": "loop", "guard.Repeat": "loop", "guard.AfterFunc": "timer",
-	"guard.AfterDone": "context", "ownerOf(c.send).Run": "memberlist"}
+var kinds = map[string]string{"guard.Go": "goroutine", "guard.GoRestartOnPanic": "loop", "guard.RunRestartOnPanic": "loop", "guard.AfterFunc": "timer",
+	"guard.AfterContextDone": "context", "ownerOf(c.send).Run": "memberlist"}
 
 type build struct {
 	program string
@@ -65,6 +65,11 @@ var planted = sync.OnceValues(func() (b build, err error) {
 			replace[path] = filepath.Join(dir, strings.ReplaceAll(strings.TrimPrefix(path, root), "/", "-"))
 			return os.WriteFile(replace[path], f.result(), 0o600)
 		}))
+	}
+	for _, site := range append([]string{inChecker}, functions...) {
+		if !slices.Contains(b.sites, site) {
+			return b, fmt.Errorf("the source has no site %q: if it was renamed, change the test's constant", site)
+		}
 	}
 	overlay := filepath.Join(dir, "overlay.json")
 	try.To(os.WriteFile(overlay, try.Get(json.Marshal(map[string]any{"Replace": replace})), 0o600))
@@ -116,7 +121,7 @@ func (f *file) result() []byte {
 }
 
 func (f *file) plantInMethod(method *ast.FuncDecl) {
-	if method.Recv == nil || f.Name.Name == "strategy" {
+	if method.Recv == nil || f.Name.Name == "supervision" {
 		return
 	}
 	receiver := f.Name.Name + "." + strings.TrimPrefix(types.ExprString(method.Recv.List[0].Type), "*")
@@ -133,7 +138,7 @@ func (f *file) plantInMethod(method *ast.FuncDecl) {
 func (f *file) plantInCall(call *ast.CallExpr) {
 	callee := types.ExprString(call.Fun)
 	if f.Name.Name == "guard" {
-		if callee == "min" && types.ExprString(call.Args[1]) == "longestPause" {
+		if callee == "min" && types.ExprString(call.Args[1]) == "maxRestartDelay" {
 			f.wrap(call.Args[1], "trap.LongestPause(")
 		}
 		return
@@ -143,7 +148,7 @@ func (f *file) plantInCall(call *ast.CallExpr) {
 		kind = "group"
 	}
 	source := string(f.text[f.fset.Position(call.Lparen).Offset:f.fset.Position(call.Rparen).Offset])
-	if onlyStartsALoop := strings.Contains(source, "guard.Repeat("); kind == "" || onlyStartsALoop {
+	if onlyStartsALoop := strings.Contains(source, "guard.RunRestartOnPanic("); kind == "" || onlyStartsALoop {
 		return
 	}
 	at := f.fset.Position(call.Pos())

@@ -1,4 +1,4 @@
-// Package quick has the end-to-end tests of make test: one plain case of each main feature. They need only one version of PostgreSQL,
+// Package priority has the end-to-end tests of make test: one plain case of each main feature. They need only one version of PostgreSQL,
 // no other tool and no privileges. The neighbouring packages test each subject in depth.
 package quick
 

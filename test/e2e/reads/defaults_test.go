@@ -111,7 +111,7 @@ func TestReadsUseThePrimarysCustomSettings(t *testing.T) {
 		client.Does(t, "COMMIT")
 		g.onStandbyAfter(t, client, begin)
 		endsWith(t, client, "SELECT current_setting('app.same')", "C[SELECT 1] Z[T]")
-		endsWith(t, client, "TABLE here", "N["+pgerr.DefaultOfStandby().Message+"] Z[T]")
+		endsWith(t, client, "TABLE here", "N["+pgerr.StandbyCustomSettingWarning().Message+"] Z[T]")
 		client.Does(t, "COMMIT")
 	}
 

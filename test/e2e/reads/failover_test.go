@@ -113,14 +113,16 @@ func TestBarrierAsksEveryVersion(t *testing.T) {
 	for _, version := range Versions(t, "12", "15", "18") {
 		conn, err := pgconn.Connect(t.Context(), Server(t, version).URL(AnyUser, "", "postgres"))
 		Must(t, err)
-		withoutControl := role.ReplayQueryFor(role.Fallback(role.IdentityQuery, "42501", "pg_control_checkpoint"))
-		results, err := conn.Exec(t.Context(), role.PositionQuery+";"+role.ReplayQuery+";"+withoutControl).ReadAll()
+		withoutControl := role.StandbyPositionQueryFor(role.FallbackQuery(role.IdentityQuery, "42501", "pg_control_checkpoint"))
+		results, err := conn.Exec(t.Context(), role.PrimaryPositionQuery+";"+role.StandbyPositionQuery+";"+withoutControl).ReadAll()
 		Must(t, errors.Join(err, conn.Close(t.Context())), version)
-		row := func(i int) *[role.PositionColumns][]byte { return (*[role.PositionColumns][]byte)(results[i].Rows[0]) }
-		_, err = role.ParsePosition(row(0))
+		row := func(i int) *[role.PositionColumnCount][]byte {
+			return (*[role.PositionColumnCount][]byte)(results[i].Rows[0])
+		}
+		_, err = role.ParsePrimaryPosition(row(0))
 		Must(t, err, version)
 		for i, timeline := range []uint32{1, 0} {
-			if r, err := role.ParseReplay(row(1 + i)); err != nil || r.InRecovery || r.Xmin == 0 || r.Timeline != timeline {
+			if r, err := role.ParseStandbyPosition(row(1 + i)); err != nil || r.InRecovery || r.Xmin == 0 || r.Timeline != timeline {
 				t.Errorf("PostgreSQL %s: %+v, %v", version, r, err)
 			}
 		}

@@ -15,6 +15,10 @@ func TestNoSequenceOfAStandby(t *testing.T) {
 		g.SQL("CREATE SEQUENCE tickets", "SELECT nextval('tickets')", "CREATE VIEW last_ticket AS SELECT last_value FROM tickets",
 			"CREATE VIEW all_tickets AS SELECT last_value FROM pg_sequences", "GRANT SELECT ON tickets, last_ticket, all_tickets TO PUBLIC",
 			"CREATE FUNCTION stable_ticket() RETURNS int8 STABLE LANGUAGE sql AS 'TABLE last_ticket'",
+			"CREATE VIEW notifying_ticket AS SELECT last_value FROM tickets WHERE CASE WHEN last_value < 0 THEN pg_notify('a', '') IS NULL ELSE true END",
+			"GRANT SELECT ON notifying_ticket TO PUBLIC",
+			`CREATE FUNCTION locking_ticket() RETURNS int8 STABLE LANGUAGE plpgsql AS $$
+				BEGIN IF false THEN PERFORM FROM pg_class FOR SHARE; END IF; RETURN pg_sequence_last_value('tickets'); END$$`,
 			"CREATE FUNCTION volatile_ticket() RETURNS int8 LANGUAGE sql AS 'SELECT last_value FROM pg_sequences'",
 			"CREATE FUNCTION run(sql text, OUT got int8) LANGUAGE plpgsql AS 'BEGIN EXECUTE sql INTO got; END'")
 	})
@@ -24,6 +28,7 @@ func TestNoSequenceOfAStandby(t *testing.T) {
 			for _, sql := range []string{
 				"TABLE all_tickets", "SELECT last_value FROM tickets", "TABLE last_ticket", "SELECT stable_ticket()", "SELECT last_value FROM pg_sequences",
 				"SELECT pg_sequence_last_value('tickets')", "DECLARE c CURSOR FOR TABLE last_ticket; FETCH c",
+				"TABLE notifying_ticket", "SELECT locking_ticket()",
 			} {
 				c.Asks(t, begin+";"+sql+";COMMIT", "1")
 				c.Does(t, begin)
@@ -33,7 +38,7 @@ func TestNoSequenceOfAStandby(t *testing.T) {
 				endsWith(t, c, sql, "E[0A000] Z[E]")
 				c.Does(t, "ROLLBACK")
 				g.onStandbyAfter(t, c, begin)
-				endsWith(t, c, sql+";COMMIT", "C[COMMIT] N["+pgerr.SequenceOfStandby().Message+"] Z[I]")
+				endsWith(t, c, sql+";COMMIT", "C[COMMIT] N["+pgerr.StandbySequenceWarning().Message+"] Z[I]")
 			}
 			for _, sql := range []string{"SELECT volatile_ticket()", "SELECT run('TABLE last_ticket')"} {
 				g.onStandbyAfter(t, c, begin)

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"fencepost/soak/rig/pgcluster"
 	"fencepost/soak/rig/product"
@@ -14,15 +15,25 @@ import (
 // endlessRead would be replayed, and would then keep its client waiting.
 const endlessRead = "SELECT count(*) FROM t, (SELECT generate_series(1, 1e15)) AS endless"
 
-// killEndlessRead does to the read's process what the kernel does when the machine is out of memory.
-func killEndlessRead(t *testing.T, n *pgcluster.Node) {
+// killEndlessRead does to the read's process what the kernel does when the machine is out of memory. On a busy machine, the server can
+// need longer to warn its other sessions than Fencepost waits for that. So Fencepost is frozen until the warnings are sent. The result is
+// the time at which it continued.
+func killEndlessRead(t *testing.T, g *Group, n *pgcluster.Node) time.Time {
 	t.Helper()
 	var pid int
 	Await(t, "the read runs", func() bool {
 		const find = "SELECT pid FROM pg_stat_activity WHERE state = 'active' AND query LIKE '%AS endless' AND query_start < now() - '50ms'::interval"
 		return n.QueryRow(t.Context(), find, &pid) == nil
 	})
+
+	const sessionsEnded = "all server processes terminated"
+	earlierCrashes := strings.Count(n.Log(), sessionsEnded)
+	Freeze(t, g.Pooler)
 	Must(t, syscall.Kill(pid, syscall.SIGKILL))
+	Await(t, "the server has ended its sessions", func() bool { return strings.Count(n.Log(), sessionsEnded) > earlierCrashes })
+	continued := time.Now()
+	Must(t, g.Pooler.Signal(syscall.SIGCONT))
+	return continued
 }
 
 // hearsOfCrash reads the error for a killed request, up to the next ReadyForQuery.
@@ -58,7 +69,7 @@ func TestRequestThatCrashedItsServerIsNotReplayed(t *testing.T) {
 	}
 	g.Eventually(len(bystanders), "wait_event_type = 'Lock'")
 	Must(t, c.Send(Query(endlessRead)))
-	killEndlessRead(t, g.Node)
+	killEndlessRead(t, g, g.Node)
 	hearsOfCrash(t, g, c, "08007")
 	for name, bystander := range bystanders {
 		bystander.Hears(t, name, "T D[1] C[SELECT 1] Z[I]")
@@ -69,7 +80,7 @@ func TestRequestThatCrashedItsServerIsNotReplayed(t *testing.T) {
 	c = MustLogin(t, g.Mode("repeats"))
 	c.Does(t, "BEGIN READ ONLY", "TABLE t")
 	Must(t, c.Send(Query(endlessRead)))
-	killEndlessRead(t, g.Node)
+	killEndlessRead(t, g, g.Node)
 	hearsOfCrash(t, g, c, "57P01")
 	c.Does(t, "ROLLBACK")
 	c.Asks(t, "TABLE t", "1")
@@ -77,17 +88,26 @@ func TestRequestThatCrashedItsServerIsNotReplayed(t *testing.T) {
 
 func TestReadThatCrashedAStandbySparesThePrimary(t *testing.T) {
 	t.Parallel()
-	g := NewGroup(t, Front{Standbys: 1, Lines: []string{`reads = "fresh"`}})
+	g := NewGroup(t, Front{Standbys: 1, Lines: []string{`reads = "fresh"`, `reads_wait = "1m"`, CatalogStaysKnown}})
 	g.SQL("CREATE TABLE t AS SELECT 1 AS n", "GRANT ALL ON t TO PUBLIC")
 	standby := g.Nodes[1]
 
-	c := MustLogin(t, g.Transaction())
+	// A busy connection, such as the monitor's, can miss its warning, so the crash gets an idle witness. A read that finds no open
+	// connection to the standby may go to the primary, so both connections are opened first.
+	c, witness := MustLogin(t, g.Transaction()), MustLogin(t, g.Transaction())
+	Await(t, "two connections to the standby are open", func() bool {
+		c.Does(t, "ROLLBACK", "BEGIN READ ONLY", "TABLE t")
+		witness.Does(t, "ROLLBACK", "BEGIN READ ONLY", "TABLE t")
+		return g.Holds(standby, "count(*) = 2 FROM pg_stat_activity WHERE state = 'idle in transaction'")
+	})
+	c.Does(t, "ROLLBACK")
 	Await(t, "the standby serves reads", func() bool {
 		c.Asks(t, "SELECT count(*) FROM t", "1")
 		return g.Holds(standby, "EXISTS (SELECT FROM pg_stat_activity WHERE query = 'SELECT count(*) FROM t')")
 	})
 	Must(t, c.Send(Query(endlessRead)))
-	killEndlessRead(t, standby)
+	continued := killEndlessRead(t, g, standby)
 	hearsOfCrash(t, g, c, "08007")
+	NotBefore(t, "the wait for the warnings", continued, 100*time.Millisecond)
 	c.Asks(t, "TABLE t", "1")
 }

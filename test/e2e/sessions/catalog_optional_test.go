@@ -105,6 +105,25 @@ func TestHardenedCatalogs(t *testing.T) {
 	}
 }
 
+// The server cannot say whether the client has a temporary table here. A lock, or code that may take one, must not hide the CREATE.
+func TestTemporaryTableBesideALockWithHardenedCatalogs(t *testing.T) {
+	t.Parallel()
+	l := newTenantLab(t, "")
+	l.SQL("REVOKE SELECT ON ALL TABLES IN SCHEMA pg_catalog FROM PUBLIC")
+	other := MustLogin(t, l.Transaction())
+	for _, sql := range []string{"SELECT pg_advisory_lock(1)", "SELECT run('SELECT 1')"} {
+		c := MustLogin(t, l.Transaction())
+		c.Does(t, "BEGIN", sql, "CREATE TEMP TABLE mine AS SELECT 7", "COMMIT", "SELECT pg_advisory_unlock_all()")
+		Same(t, "pinned after "+sql, isPinned(l, c, "temporary_objects"), true)
+		c.Asks(t, "TABLE mine", "7")
+		c.Terminate()
+		other.Asks(t, "SELECT to_regclass('mine')", "NULL")
+	}
+	// The connection still has its schema for temporary objects, which must not pin a client that has only taken a lock.
+	other.Does(t, "SELECT pg_advisory_lock(1)", "SELECT pg_advisory_unlock(1)")
+	Same(t, "pinned without a table", isPinned(l, other, "temporary_objects"), false)
+}
+
 func TestCatalogThatDoesNotFit(t *testing.T) {
 	t.Parallel()
 	l := newTenantLab(t, "", neverKnown)

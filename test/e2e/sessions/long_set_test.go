@@ -56,3 +56,22 @@ func TestSetConfigInALongText(t *testing.T) {
 		a.Asks(t, "SHOW app.tenant", value)
 	}
 }
+
+func TestSpellingsOfASettingInALongText(t *testing.T) {
+	t.Parallel()
+	_, a, b := newSharedConnection(t, "")
+	for _, call := range []string{
+		`set_config(E'app.tenant'`, `set_config(E'app\x2etenant'`, `set_config(U&'app.tenant'`, `set_config($$app.tenant$$`, `set_config($x$app.tenant$x$`,
+		`set_config(CAST('app.tenant' AS text)`, `set_config(text 'app.tenant'`, "set_config('app.'\n'tenant'", `"set_config"('app.tenant'`,
+		`E'it\'s', set_config(E'app.tenant'`, `E'it\'s', "set_config"($$app.tenant$$`,
+	} {
+		sql := tooLongToRead("SELECT " + call + ", '7', false)")
+		for _, request := range [][]pgproto3.FrontendMessage{{Query(sql)}, Script(Run(sql), Sync)} {
+			a.Does(t, "RESET ALL")
+			succeeds(t, a, 1, request...)
+			b.Asks(t, ShowTenant, ".")
+			got, err := a.Query(ShowTenant)
+			Check(t, call, got, err, "7.")
+		}
+	}
+}

@@ -24,7 +24,7 @@ type newCodeLab struct {
 }
 
 func startNewCodeLab(t *testing.T, body string, lines ...string) newCodeLab {
-	l := NewLab(t, "", append(lines, "default_pool_size = 1", CatalogStaysKnown, `lastval_wait = "0s"`)...)
+	l := NewLab(t, "", append([]string{"default_pool_size = 1", CatalogStaysKnown, `lastval_wait = "0s"`}, lines...)...)
 	l.SQL("CREATE TABLE t (n int, m int)", insertRow, "CREATE VIEW v AS SELECT 1 AS n", "GRANT ALL ON t, v TO PUBLIC",
 		"CREATE FUNCTION leave() RETURNS int LANGUAGE plpgsql AS $$BEGIN "+body+"; RETURN 1; END$$",
 		"CREATE FUNCTION fire() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN PERFORM leave(); RETURN NULL; END$$",
@@ -132,6 +132,26 @@ func TestNewCodeWithATemporaryTableNeedsNoLogin(t *testing.T) {
 	Must(t, err)
 	l.readCatalog()
 	l.other.Asks(t, "SELECT concat(to_regclass('mine'), pg_backend_pid())", pid)
+}
+
+// A reset must spare what connect_query has created, so only a new connection is free of what dynamic SQL has left.
+func TestNewDynamicSQLBesideConnectQuery(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ dynamicSQL, query, want string }{
+		"temporary table": {"CREATE TEMP TABLE mine ()", "SELECT to_regclass('mine')", "NULL"},
+		"lock":            {"SELECT pg_advisory_lock(1)", ownLocks, "0"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			l := startNewCodeLab(t, "EXECUTE (SELECT sql FROM script)", "[databases.transaction]", `connect_query = "SET work_mem = '7MB'"`)
+			l.SQL("CREATE TABLE script AS SELECT '"+c.dynamicSQL+"' AS sql", "GRANT SELECT ON script TO PUBLIC", addTrigger)
+			l.owner.Does(t, insertRow)
+			l.other.Does(t, "SELECT 1")
+			l.readCatalog()
+			l.other.Asks(t, c.query, c.want)
+			l.other.Asks(t, "SHOW work_mem", "7MB")
+		})
+	}
 }
 
 func TestNewCodeOnALeasedConnection(t *testing.T) {

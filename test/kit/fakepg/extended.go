@@ -209,7 +209,7 @@ func (e *Engine) execute(s *statement, limit int, p *portal) *Error {
 			tag = "SELECT 1"
 		}
 	case look: // of a database with nothing in it
-		for _, row := range catalog.Empty() {
+		for _, row := range catalog.EmptyDatabaseRows() {
 			e.Send(&pgproto3.DataRow{Values: row})
 		}
 		tag = "SELECT 1"

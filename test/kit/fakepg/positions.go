@@ -14,13 +14,13 @@ import (
 // WALStep is by how much Identity.LSN grows with a commit.
 const WALStep = 0x100
 
-var positionColumns = &pgproto3.RowDescription{Fields: slices.Repeat([]pgproto3.FieldDescription{column("?column?")}, role.PositionColumns)}
+var positionColumns = &pgproto3.RowDescription{Fields: slices.Repeat([]pgproto3.FieldDescription{column("?column?")}, role.PositionColumnCount)}
 
 func lsnText(lsn uint64) []byte { return fmt.Appendf(nil, "%X/%X", lsn>>32, lsn&0xFFFFFFFF) }
 
 func (id Identity) xmax() uint64 { return id.LSN/WALStep + id.ExtraXIDs }
 
-// tellPosition answers role.PositionQuery. Behind every eighth commit lies a record that commits nothing, and is not flushed.
+// tellPosition answers role.PrimaryPositionQuery. Behind every eighth commit lies a record that commits nothing, and is not flushed.
 func (e *Engine) tellPosition() *Error {
 	id, _ := e.Identity()
 	switch {
@@ -37,7 +37,7 @@ func (e *Engine) tellPosition() *Error {
 	return e.complete("SELECT 1")
 }
 
-// tellSnapshot answers role.SnapshotQuery and role.UncommittedQuery.
+// tellSnapshot answers role.SnapshotQuery and role.UncommittedOnStandbyQuery.
 func (e *Engine) tellSnapshot() *Error {
 	id, _ := e.Identity()
 	if id.Trouble != nil {
@@ -47,7 +47,7 @@ func (e *Engine) tellSnapshot() *Error {
 	return e.complete("SELECT 1")
 }
 
-// tellReplay answers role.ReplayQuery.
+// tellReplay answers role.StandbyPositionQuery.
 func (e *Engine) tellReplay() *Error {
 	id, _ := e.Identity()
 	if id.Trouble != nil {

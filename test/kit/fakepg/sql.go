@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"fencepost/internal/catalog"
+	"fencepost/internal/connreserve"
 	"fencepost/internal/ownsql"
 	"fencepost/internal/replay"
 	"fencepost/internal/role"
-	"fencepost/internal/room"
 	"fencepost/internal/state"
 )
 
@@ -30,16 +30,16 @@ const (
 	configure                // SELECT pg_catalog.set_config('name','text',false)
 	show                     // SHOW name
 	discard                  // DISCARD ALL
-	reset                    // state.Reset
+	reset                    // state.ResetSessionSQL
 	nothing                  // of what Fencepost sends to reset a session, the parts that have nothing to do here
 	resetAll                 // RESET ALL
 	lock                     // SELECT pg_try_advisory_lock(1)
 	unlock                   // SELECT pg_advisory_unlock(1)
-	question                 // a state.Question
+	question                 // a state.Inspection
 	identity                 // role.IdentityQuery
-	position                 // role.PositionQuery
-	replayed                 // role.ReplayQuery
-	snapshot                 // role.SnapshotQuery, role.UncommittedQuery
+	position                 // role.PrimaryPositionQuery
+	replayed                 // role.StandbyPositionQuery
+	snapshot                 // role.SnapshotQuery, role.UncommittedOnStandbyQuery
 	insert                   // INSERT INTO w VALUES ('text'), or into the unlogged table u
 	call                     // SELECT write('text'): inserts like the one above
 	guard                    // replay.Guard; with a text, replay.ShowTrees
@@ -50,11 +50,11 @@ const (
 	unlisten                 // UNLISTEN "name", UNLISTEN *
 	notify                   // NOTIFY "name", 'text'
 	listened                 // pg_listening_channels(), as hexadecimal digits
-	receipt                  // outcome.ReceiptQuery
-	serverRun                // outcome.ServerQuery
-	inquiry                  // outcome.InquiryFormat
-	confirmation             // outcome.ConfirmationQuery
-	endOrphan                // outcome.EndOrphanFormat
+	receipt                  // commitoutcome.ReceiptQuery
+	serverRun                // commitoutcome.ReceiptSupportQuery
+	inquiry                  // commitoutcome.StatusQueryFormat
+	confirmation             // commitoutcome.StandbyWaitQuery
+	endOrphan                // commitoutcome.TerminateOrphanFormat
 	defer1                   // INSERT INTO d VALUES (1): violates a deferred constraint, so that the commit fails
 )
 
@@ -121,21 +121,21 @@ var comment = regexp.MustCompile(`/\*.*?\*/`)
 // WithoutPrologue is the query without the statements of package ownsql in front of it. A fake server has no defaults for them to undo.
 func WithoutPrologue(sql string) string {
 	sql = strings.TrimPrefix(sql, ownsql.Prologue)
-	sql = strings.TrimPrefix(sql, ownsql.ReadCommitted+";")
-	if _, rest, more := strings.Cut(sql, ";"); more && ownsql.AppliesSettings(sql) {
+	sql = strings.TrimPrefix(sql, ownsql.SetReadCommitted+";")
+	if _, rest, more := strings.Cut(sql, ";"); more && ownsql.IsOwnSetupStatement(sql) {
 		return rest
 	}
 	return sql
 }
 
-var customDefaultsHead, _, _ = strings.Cut(catalog.CustomDefaultsQuery(nil), "{}")
+var customDefaultsHead, _, _ = strings.Cut(catalog.CustomSettingDefaultsQuery(nil), "{}")
 
 // parse reads statements separated by semicolons; ok is false for what is none of those above, which is a syntax error.
 func parse(sql string) (all []statement, ok bool) {
-	if sql == catalog.LoginQuery || sql == catalog.UserMappingQuery || strings.HasPrefix(sql, customDefaultsHead) {
+	if sql == catalog.LoginStateQuery || sql == catalog.UserMappingQuery || strings.HasPrefix(sql, customDefaultsHead) {
 		return []statement{{kind: selectRows}}, true
 	}
-	if sql == ownsql.SignalPermission { // Without a row, the call goes to the server.
+	if sql == ownsql.CancelPermissionQuery { // Without a row, the call goes to the server.
 		return []statement{{kind: selectRows}}, true
 	}
 	if s, isResolvers := parseResolverQuery(sql); isResolvers {
@@ -145,25 +145,25 @@ func parse(sql string) (all []statement, ok bool) {
 	if isIdentityQuery(sql) { // most of what a simulated cluster is asked
 		return []statement{{kind: identity, text: sql, n: 1}}, true
 	}
-	if sql == role.SnapshotQuery || sql == role.UncommittedQuery {
+	if sql == role.SnapshotQuery || sql == role.UncommittedOnStandbyQuery {
 		return []statement{{kind: snapshot}}, true
 	}
-	if sql == room.FreePlacesQuery {
+	if sql == connreserve.FreeSlotsQuery {
 		return []statement{{kind: selectRows, text: "100", n: 1}}, true
 	}
-	if sql == role.PositionQuery {
+	if sql == role.PrimaryPositionQuery {
 		return []statement{{kind: position}}, true
 	}
-	if sql == role.ReplayQuery {
+	if sql == role.StandbyPositionQuery {
 		return []statement{{kind: replayed}}, true
 	}
-	if sql == ownsql.ReadCommitted || sql == state.TryTempBuffers {
+	if sql == ownsql.SetReadCommitted || sql == state.ProbeTempBuffersSQL {
 		return []statement{{kind: nothing, text: "SET"}}, true
 	}
-	if sql == ownsql.LimitsInBatch {
+	if sql == ownsql.DisableTimeoutsInBatch {
 		return []statement{{kind: nothing, text: "SELECT 0"}}, true
 	}
-	if catalog.IsLook(sql) {
+	if catalog.IsFetchQuery(sql) {
 		return []statement{{kind: look}}, true
 	}
 	if sql == replay.Guard || sql == replay.ShowTrees {
@@ -175,7 +175,7 @@ func parse(sql string) (all []statement, ok bool) {
 	if strings.Contains(sql, "pg_stat_get_activity(NULL)") {
 		return []statement{{kind: activity}}, true
 	}
-	if sql == state.Reset {
+	if sql == state.ResetSessionSQL {
 		return []statement{{kind: reset, n: 1}}, true
 	}
 	for _, text := range split(comment.ReplaceAllString(sql, "")) {
@@ -196,13 +196,13 @@ func parseOne(text string) (s statement, ok bool) {
 	if isIdentityQuery(text) {
 		return statement{kind: identity, text: text, n: 1}, true
 	}
-	if text == role.AuroraCheck {
+	if text == role.DetectAuroraQuery {
 		return statement{kind: selectRows, text: "f", n: 1}, true
 	}
-	if text == state.Reseed {
+	if text == state.ReseedRandomSQL {
 		return statement{kind: nothing, text: "SELECT 0"}, true
 	}
-	if state.IsQuestion(text) {
+	if state.IsInspectionSQL(text) {
 		return statement{kind: question}, true
 	}
 	for _, p := range patterns {

@@ -9,10 +9,10 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"fencepost/internal/outcome"
+	"fencepost/internal/commitoutcome"
 )
 
-// Transactions keeps a server's transaction IDs and WAL, from which it answers the queries of package outcome. It is called on the
+// Transactions keeps a server's transaction IDs and WAL, from which it answers the queries of package commitoutcome. It is called on the
 // goroutines of the sessions. Commits go to Server.Committed.
 type Transactions interface {
 	// Write gives a session's transaction an ID if it has none. A logged write also makes a WAL record.
@@ -22,7 +22,7 @@ type Transactions interface {
 	// Receipt returns the ID of a session's transaction, or 0, and the insert position in the WAL.
 	Receipt(pid uint32) (xid, position uint64)
 	// Status is what a session sees of a transaction ID.
-	Status(pid uint32, xid uint64) outcome.Status
+	Status(pid uint32, xid uint64) commitoutcome.XactStatus
 	// HasUnloggedTable reports whether the table u exists.
 	HasUnloggedTable() bool
 }
@@ -30,20 +30,20 @@ type Transactions interface {
 const (
 	loggedTable   = "w"
 	unloggedTable = "u"
-	// inquiryPause is how long outcome.PauseQuery takes.
+	// inquiryPause is how long commitoutcome.RetrySleepQuery takes.
 	inquiryPause = 50 * time.Millisecond
 )
 
 var (
-	limitsQuery      = outcome.AllLimits.Query()
-	limitsAndReceipt = limitsQuery + ";" + outcome.ReceiptQuery
+	limitsQuery      = commitoutcome.KeepalivesAndUserTimeout.SetLocalQuery()
+	limitsAndReceipt = limitsQuery + ";" + commitoutcome.ReceiptQuery
 )
 
 // inquiryPattern captures the transaction ID and the table of an inquiry.
-var inquiryPattern = patternOf(outcome.InquiryFormat)
+var inquiryPattern = patternOf(commitoutcome.StatusQueryFormat)
 
 // orphanPattern captures whether the process that is to end may be committing, and that process.
-var orphanPattern = patternOf(outcome.EndOrphanFormat)
+var orphanPattern = patternOf(commitoutcome.TerminateOrphanFormat)
 
 func patternOf(format string) *regexp.Regexp {
 	verbs := strings.NewReplacer("%d", `(\d+)`, "%s", `([^']*)`, "%t", `(true|false)`, "%f", `[0-9.]+`)
@@ -52,17 +52,17 @@ func patternOf(format string) *regexp.Regexp {
 
 func parseResolverQuery(sql string) (s statement, ok bool) {
 	switch sql {
-	case outcome.ReceiptQuery:
+	case commitoutcome.ReceiptQuery:
 		return statement{kind: receipt}, true
 	case limitsQuery:
 		return statement{kind: nothing, text: "SELECT 0"}, true
-	case outcome.NoIdleLimit:
+	case commitoutcome.DisableIdleTxnTimeoutSQL:
 		return statement{kind: nothing, text: "SET"}, true
 	case limitsAndReceipt:
 		return statement{kind: receipt}, true
-	case outcome.ServerQuery:
+	case commitoutcome.ReceiptSupportQuery:
 		return statement{kind: serverRun}, true
-	case outcome.LevelOn.ConfirmationQuery():
+	case commitoutcome.LevelOn.StandbyWaitQuery():
 		return statement{kind: confirmation}, true
 	}
 	orphan := orphanPattern.FindStringSubmatch(sql)
@@ -76,7 +76,7 @@ func parseResolverQuery(sql string) (s statement, ok bool) {
 	}
 	xid, err := strconv.ParseUint(match[1], 10, 64)
 	s = statement{kind: inquiry, xid: xid, name: match[2]}
-	if strings.Contains(sql, outcome.PauseQuery) {
+	if strings.Contains(sql, commitoutcome.RetrySleepQuery) {
 		s.wait = inquiryPause
 	}
 	return s, err == nil
@@ -96,7 +96,7 @@ func (e *Engine) endWrites() {
 	e.hasWritten = false
 }
 
-// answerResolver runs one of the queries of package outcome.
+// answerResolver runs one of the queries of package commitoutcome.
 func (e *Engine) answerResolver(s *statement) *Error {
 	if e.transactions == nil {
 		return fail("0A000", "this server has no transaction IDs")
@@ -159,7 +159,7 @@ func (e *Engine) findings(s *statement) [][]byte {
 		fmt.Append(nil, time.Since(id.UpSince).Microseconds()))
 }
 
-// runColumns are those of an outcome.Server.
+// runColumns are those of an commitoutcome.PrimaryRun.
 func (id Identity) runColumns() [][]byte {
 	started := fmt.Append(nil, id.Started)
 	if id.InRecovery {

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"fencepost/actors/admin/diagnosis"
+	"fencepost/actors/admin/introspect"
 	"fencepost/actors/admin/show"
-	"fencepost/actors/admin/survey"
 )
 
 // Incident is the content of one file.
@@ -23,13 +23,13 @@ type Incident struct {
 	// PageSays are words that must be in the HTML of the status page exactly once.
 	PageSays []string `json:",omitempty"`
 	// Never are words that must be nowhere in the explanation.
-	Never  []string       `json:",omitempty"`
-	Survey *survey.Survey `json:",omitempty"`
+	Never  []string             `json:",omitempty"`
+	Survey *introspect.Snapshot `json:",omitempty"`
 }
 
 // Problem is the headline, or "" if nothing is wrong.
 func (i *Incident) Problem() string {
-	if i.Severity == string(diagnosis.OK) {
+	if i.Severity == string(diagnosis.SeverityOK) {
 		return ""
 	}
 	return i.Headline
@@ -52,7 +52,7 @@ func Shrink(t *testing.T, file string) {
 	t.Helper()
 	i := Read(t, file)
 	if i.Headline == "" {
-		worst := show.Findings(diagnosis.Diagnose(i.Survey)).ByName()[0]
+		worst := show.FindingsTable(diagnosis.Diagnose(i.Survey)).RowMaps()[0]
 		i.Severity = worst["severity"]
 		i.Headline = worst["headline"]
 		i.FirstStep = worst["first_step"]

@@ -14,10 +14,10 @@ func Of(stream []byte, chunkSize int) iter.Seq[conversation.Answers] {
 		var c conversation.Conversation
 		var rest []byte
 		for chunk := range slices.Chunk(stream, chunkSize) {
-			answers, incomplete, err := c.Cut(nil, slices.Concat(rest, chunk), conversation.RowsInPieces)
+			answers, incomplete, err := c.SplitAnswers(nil, slices.Concat(rest, chunk), conversation.StreamPartialRows)
 			rest = incomplete
 			for i := range answers {
-				c.Passed(&answers[i])
+				c.AdvanceStreamPast(&answers[i])
 			}
 			if err != nil || len(answers) > 0 && !yield(answers) {
 				return

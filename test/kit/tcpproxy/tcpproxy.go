@@ -50,7 +50,7 @@ func Join(client, server net.Conn) {
 	_, _ = io.Copy(client, server)
 }
 
-// NAT is Join for a connection that a NAT may forget without telling either end. It asks isForgotten about each packet of the client.
+// NAT is Join for a connection that a NAT may forget without telling either end. It asks isExpired about each packet of the client.
 // A packet of a forgotten connection is dropped, or with resets gets a reset.
 func NAT(client, server net.Conn, resets bool, isForgotten func() bool) {
 	go func() {

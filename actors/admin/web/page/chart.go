@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"fencepost/actors/admin/prose"
+	"fencepost/actors/admin/humanize"
 )
 
 // Series is one figure of a Point.
@@ -42,7 +42,7 @@ func (s Series) format(v float32) string {
 	case s >= Wait && v == 0:
 		return "–"
 	case s >= Wait:
-		return "≤ " + prose.Duration(time.Duration(math.Round(float64(v)*1e6))*time.Microsecond)
+		return "≤ " + humanize.Duration(time.Duration(math.Round(float64(v)*1e6))*time.Microsecond)
 	case v < 10:
 		return fmt.Sprintf("%.2g", v)
 	}
@@ -77,7 +77,7 @@ func Draw(points []Point, s Series, span int32) Chart {
 			path, level = strconv.AppendInt(append(path, rise), int64(y), 10), y
 		}
 	}
-	c := Chart{Name: seriesNames[s], Last: s.format(last.Values[s]), Peak: s.format(peak), Span: prose.Duration(time.Duration(span) * time.Second)}
+	c := Chart{Name: seriesNames[s], Last: s.format(last.Values[s]), Peak: s.format(peak), Span: humanize.Duration(time.Duration(span) * time.Second)}
 	c.SVG = template.HTML(fmt.Sprintf(`<svg class="chart" role="img" viewBox="0 0 120 31" preserveAspectRatio="none"><title>%s: last %s, peak %s</title>`+
 		`<path class="area" d="%sH120V31H%dz"/><path d="%[4]sH120"/></svg>`, c.Name, c.Last, c.Peak, path, first))
 	return c

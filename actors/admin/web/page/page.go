@@ -1,4 +1,5 @@
-// Package page draws the status page and the picture of a failover. It gets copies of all it shows, and asks nothing.
+// Package page renders the status page and the picture of a failover. It is given copies of all the data that it shows, and queries nothing
+// itself.
 package page
 
 import (
@@ -11,12 +12,12 @@ import (
 	"time"
 
 	"fencepost/actors/admin/diagnosis"
-	"fencepost/actors/admin/prose"
+	"fencepost/actors/admin/humanize"
+	"fencepost/actors/admin/introspect"
 	"fencepost/actors/admin/show"
-	"fencepost/actors/admin/survey"
 	"fencepost/actors/frontend"
 	"fencepost/actors/shard/story"
-	"fencepost/internal/queries"
+	"fencepost/internal/querystats"
 	"fencepost/internal/safetext"
 )
 
@@ -26,54 +27,71 @@ import (
 var Assets embed.FS
 
 //go:embed findings.html page.html usage.html reads.html
-var sources embed.FS
+var templateFiles embed.FS
 
-// templates are parsed when the first page is asked for.
+// templates returns the page templates, which are parsed on first use.
 var templates = sync.OnceValue(func() *template.Template {
-	return template.Must(template.New("").Funcs(template.FuncMap{"picture": inline, "title": prose.Title, "summary": prose.Summary, "since": since, "sentence": sentence,
-		"tone": tone, "whyPrimary": whyPrimary, "heading": prose.Heading, "commands": commands, "withUnit": withUnit,
-		"duration": prose.Duration, "utc": prose.UTC, "lastWord": lastWord, "pause": pause, "queryID": show.QueryID, "percent": percent}).ParseFS(sources, "*.html"))
+	return template.Must(template.New("").Funcs(template.FuncMap{
+		"picture":    inline,
+		"title":      humanize.FailoverTitle,
+		"summary":    humanize.FailoverClientImpact,
+		"since":      formatOffsetInFailover,
+		"sentence":   describeEvent,
+		"tone":       severityColorClass,
+		"whyPrimary": parsePrimaryReadReasons,
+		"heading":    humanize.TopicHeading,
+		"commands":   highlightCommands,
+		"withUnit":   durationHTML,
+		"duration":   humanize.Duration,
+		"utc":        humanize.TimeInUTC,
+		"lastWord":   describeLastProbe,
+		"pause":      formatFailoverDuration,
+		"queryID":    show.FormatQueryID,
+		"percent":    formatPercent,
+	}).ParseFS(templateFiles, "*.html"))
 })
 
 // Status is everything that a page shows.
 type Status struct {
 	Name, Version     string
-	Root              string // the way from this page to the first one, so that a proxy may add a prefix
+	Root              string // the relative URL of the home page, so that a proxy may add a prefix
 	At                time.Time
 	Headline          string
 	Findings          []*diagnosis.Finding // the most urgent first
-	MoreFindings      int                  // that are left out
+	MoreFindings      int                  // the number of findings left out
 	Consoles          []string             // how to reach the admin console
-	Member, BlindSpot string               // as in the diagnosis
+	Member, BlindSpot string               // see diagnosis.Diagnosis
 	Problems          []string             // why a list is incomplete
 	Shards            []Shard
-	Stories           []story.Story   // newest first
+	Stories           []story.Story   // failovers, newest first
 	Fleet             []show.Row      // SHOW FLEET
-	CannotJoin        map[string]bool // by member; their rows are those of an earlier run
+	CannotJoin        map[string]bool // by member; if true, its row in Fleet describes an earlier process of that member
 	Charts            []Chart
 	Pools             []Pool
-	AllPools          int        // Pools may have fewer
+	AllPools          int        // the total; Pools may be truncated
 	Reads             []show.Row // SHOW READS
-	AllReads          int        // Reads may have fewer
+	AllReads          int        // the total; Reads may be truncated
 
-	Texts, InFleet, Tracks bool         // statements may be shown; there is a fleet; track_queries
-	Scope                  survey.Scope // of what follows
-	Holders                []survey.Holder
-	Queries                []queries.Row
-	AllHolders, AllQueries int // these may have fewer
+	// Texts says that SQL and client addresses may be shown. InFleet says that this process is in a fleet. Tracks is the setting
+	// track_queries.
+	Texts, InFleet, Tracks bool
+	Scope                  introspect.ReportScope // applies to Holders and Queries
+	Holders                []introspect.ConnectionHolder
+	Queries                []querystats.ReportRow
+	AllHolders, AllQueries int // the totals; Holders and Queries may be truncated
 	Waiters                []frontend.WaiterRow
-	AllWaiters             int // Waiters may have fewer
+	AllWaiters             int // the total; Waiters may be truncated
 }
 
-// Shard is a shard's row of SHOW SHARDS, its hosts in brief, its rows of SHOW REPLICATION, and its explanation.
+// Shard holds a shard's row of SHOW SHARDS, a summary of its hosts, its rows of SHOW REPLICATION, and its explanation.
 type Shard struct {
 	Row         show.Row
-	Hosts       []diagnosis.Host
+	Hosts       []diagnosis.HostSummary
 	Replication []show.Row
-	Explanation []prose.Topic
+	Explanation []humanize.ShardExplanationSection
 }
 
-// Pool has figures of SHOW POOLS and SHOW LATENCY, and charts.
+// Pool holds a pool's figures from SHOW POOLS and SHOW LATENCY, and its charts.
 type Pool struct {
 	Database, User                      string
 	Paused                              bool
@@ -81,20 +99,22 @@ type Pool struct {
 	IsCongested                         bool
 	Extras                              int // connections of quick_pool_size, which Leased and Idle include
 	MaxWait                             time.Duration
-	P50, P99                            time.Duration // of queries; 0: not known
+	P50, P99                            time.Duration // percentiles of query time; 0 if unknown
 	Charts                              []template.HTML
 }
 
-// Render draws a page ("status", "pools", "holders", "queries", or "failover" for the first of Stories), or "live", the part of "status" that changes.
+// Render executes the template with the given name. The pages are "status", "pools", "holders", "queries" and "failover", which shows the
+// first entry of s.Stories. The name "live" renders only the part of "status" that changes.
 func Render(name string, s *Status) ([]byte, error) {
 	var b bytes.Buffer
 	err := templates().ExecuteTemplate(&b, name, s)
-	return safetext.Bytes(b.Bytes()), err
+	return safetext.SanitizeBytes(b.Bytes()), err
 }
 
-// escape is for text in SVG, where a control character would make the whole file unreadable.
-func escape(text string) string {
+// escapeSVGText escapes text for HTML or SVG, and replaces control characters with spaces. A control character would make a whole SVG file
+// unreadable.
+func escapeSVGText(text string) string {
 	return template.HTMLEscapeString(strings.Map(func(r rune) rune { return max(r, ' ') }, text))
 }
 
-func percent(share float64) string { return fmt.Sprintf("%.1f %%", 100*share) }
+func formatPercent(share float64) string { return fmt.Sprintf("%.1f %%", 100*share) }

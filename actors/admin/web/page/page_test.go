@@ -14,7 +14,7 @@ import (
 )
 
 func TestEveryReasonForThePrimaryHasWords(t *testing.T) {
-	for name := range new(reads.Counts).Primary() {
+	for name := range new(reads.Counts).OnPrimaryByReason() {
 		if readReasons[name] == "" {
 			t.Errorf("%s has no words", name)
 		}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"fencepost/actors/admin/prose"
+	"fencepost/actors/admin/humanize"
 	"fencepost/actors/shard/story"
 )
 
@@ -49,27 +49,27 @@ func Picture(s story.Story, self string, now time.Time) []byte {
 	style, _ := Assets.ReadFile("style.css") // embedded
 	c := &canvas{layout: desktop, s: s, self: self, y: 40}
 	fmt.Fprintf(c, `<style>%s</style><rect class="paper" width="100%%" height="100%%"/>`, style)
-	c.line(c.margin, "title", prose.Title(s))
-	c.line(c.margin, "soft", fmt.Sprintf("Shard %s, %s, as Fencepost %s saw it", s.Shard, prose.UTC(s.Began), self))
+	c.line(c.margin, "title", humanize.FailoverTitle(s))
+	c.line(c.margin, "soft", fmt.Sprintf("Shard %s, %s, as Fencepost %s saw it", s.Shard, humanize.TimeInUTC(s.Began), self))
 	c.y -= 8
 	c.timeline(now)
 	c.y += 16
-	c.line(c.margin, "", prose.Summary(s))
+	c.line(c.margin, "", humanize.FailoverClientImpact(s))
 	c.y += 16
 	c.line(c.margin, "strong", "What happened")
 	for _, e := range s.Events {
-		c.text(c.margin+76, c.y, "soft end", since(s, e.At))
+		c.text(c.margin+76, c.y, "soft end", formatOffsetInFailover(s, e.At))
 		c.text(c.margin+92, c.y, "soft", clip(cmp.Or(e.Member, self), 130))
 		c.text(c.margin+230, c.y, "strong", e.Kind)
-		c.line(c.margin+340, "", sentence(e))
+		c.line(c.margin+340, "", describeEvent(e))
 	}
 	if s.Omitted > 0 {
-		c.line(c.margin, "soft", prose.Count(s.Omitted, "event")+" in the middle left out")
+		c.line(c.margin, "soft", humanize.CountWithNoun(s.Omitted, "event")+" in the middle left out")
 	}
 	c.y += 16
 	c.line(c.margin, "strong", "What each host last said")
 	for _, h := range s.Hosts {
-		c.line(c.margin, "", h.Addr+": "+lastWord(s, h))
+		c.line(c.margin, "", h.Addr+": "+describeLastProbe(s, h))
 	}
 	return []byte(c.svg())
 }
@@ -87,16 +87,16 @@ func inline(s story.Story, self string, now time.Time) template.HTML {
 
 func (c *canvas) svg() string {
 	return fmt.Sprintf(`<svg xmlns="http://www.w3.org/2000/svg" class="picture %s" role="img" aria-label="Time line: %s" width="%.0f" height="%.0f" viewBox="0 0 %.0[3]f %.0f">%s</svg>`,
-		c.class, escape(prose.Title(c.s)), c.width, c.y, c.String())
+		c.class, escapeSVGText(humanize.FailoverTitle(c.s)), c.width, c.y, c.String())
 }
 
 func (c *canvas) text(x, y float64, class, text string) {
-	fmt.Fprintf(c, `<text x="%.1f" y="%.0f" class="%s">%s</text>`, x, y, class, escape(text))
+	fmt.Fprintf(c, `<text x="%.1f" y="%.0f" class="%s">%s</text>`, x, y, class, escapeSVGText(text))
 }
 
 // line writes a paragraph and moves down.
 func (c *canvas) line(x float64, class, text string) {
-	for _, l := range prose.Wrap(text, int((c.right-x)/letter)) {
+	for _, l := range humanize.WrapLines(text, int((c.right-x)/letter)) {
 		c.text(x, c.y, class, l)
 		c.y += 18
 	}
@@ -139,7 +139,7 @@ func (c *canvas) timeline(now time.Time) {
 	if n := s.Clients.Served + s.Clients.Refused + s.Clients.Waiting; n > 0 {
 		c.y += 12
 		c.bandName("strong", "Clients")
-		c.box(c.x(s.Clients.From), c.x(s.Clients.Until), story.State{Tone: story.Doubted, Label: prose.Count(n, "request") + " waited"})
+		c.box(c.x(s.Clients.From), c.x(s.Clients.Until), story.State{Tone: story.Doubted, Label: humanize.CountWithNoun(n, "request") + " waited"})
 		c.y += pitch
 	}
 	bands := c.String()
@@ -153,12 +153,12 @@ func (c *canvas) timeline(now time.Time) {
 func (c *canvas) figures(now time.Time) {
 	s, first, longest := &c.s, "–", "–"
 	if !s.FirstWrite.IsZero() {
-		first = prose.Duration(s.FirstWrite.Sub(s.Elected))
+		first = humanize.Duration(s.FirstWrite.Sub(s.Elected))
 	}
 	if s.Clients.Longest > 0 {
-		longest = prose.Duration(s.Clients.Longest)
+		longest = humanize.Duration(s.Clients.Longest)
 	}
-	for i, f := range [][2]string{{prose.Duration(s.Lost.Sub(s.Began)), "first sign until the primary was lost"}, {pause(*s, now), "without a primary"},
+	for i, f := range [][2]string{{humanize.Duration(s.Lost.Sub(s.Began)), "first sign until the primary was lost"}, {formatFailoverDuration(*s, now), "without a primary"},
 		{first, "election until first write"}, {longest, "longest wait in a queue"}} {
 		column := i % c.figuresInRow
 		if i > 0 && column == 0 {
@@ -167,7 +167,7 @@ func (c *canvas) figures(now time.Time) {
 		room := (c.right - c.margin) / float64(c.figuresInRow)
 		x := c.margin + float64(column)*room
 		c.text(x, c.y+36, "figure", f[0])
-		for k, words := range prose.Wrap(f[1], int(room/letter)+1) {
+		for k, words := range humanize.WrapLines(f[1], int(room/letter)+1) {
 			c.text(x, c.y+56+16*float64(k), "soft", words)
 		}
 	}
@@ -208,7 +208,7 @@ func (c *canvas) bandName(class, name string) {
 }
 
 func (c *canvas) box(from, to float64, s story.State) {
-	fmt.Fprintf(c, `<g class="%s"><title>%s</title><rect x="%.1f" y="%.0f" width="%.1f" height="%.0f" rx="3"/>`, s.Tone, escape(s.String()), from, c.y, max(to-from-1, 1), bar)
+	fmt.Fprintf(c, `<g class="%s"><title>%s</title><rect x="%.1f" y="%.0f" width="%.1f" height="%.0f" rx="3"/>`, s.Tone, escapeSVGText(s.String()), from, c.y, max(to-from-1, 1), bar)
 	for _, label := range []string{s.String(), s.Label} {
 		if float64(len(label))*letter+8 < to-from {
 			c.text(from+8, c.y+16, "", label)
@@ -242,7 +242,7 @@ func (c *canvas) axis() {
 	for d := time.Duration(0); c.s.Began.Add(d).Before(c.until); d += step {
 		x := c.x(c.s.Began.Add(d))
 		fmt.Fprintf(c, `<path class="axis" d="M%.1f %.0fv5"/>`, x, c.y+4)
-		if label := prose.Duration(d); x+float64(len(label))*letter/2 <= c.width {
+		if label := humanize.Duration(d); x+float64(len(label))*letter/2 <= c.width {
 			c.text(x, c.y+24, "soft middle", label)
 		}
 	}

@@ -1,0 +1,4 @@
+package recoveryconflict
+
+// startChecker asks the Registry to start a standbyChecker for a ReplayBlockerWatch. There is no reply.
+type startChecker struct{ watch *ReplayBlockerWatch }

@@ -1,0 +1,73 @@
+package statefile
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+
+	"fencepost/internal/guard"
+)
+
+// CheckPath returns an error if the current user could not read or replace a state file. The file need not exist yet.
+func CheckPath(ctx context.Context, path string) error {
+	if path == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, ReadTimeout)
+	defer cancel()
+	// A call to a disk that hangs cannot be interrupted, so this goroutine may last as long as the process.
+	result := make(chan error, 1)
+	guard.Go(func(p *guard.Panic) { result <- p }, func() { result <- checkUsable(path) })
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		return fmt.Errorf("the disk with %s does not respond", path)
+	}
+}
+
+func checkUsable(path string) error {
+	if err := checkReplaceable(path); err != nil {
+		return err
+	}
+	found := readAll(path, readText)
+	found.decode(true)
+	if err := found.problems[mainSuffix]; err != nil {
+		return err
+	}
+	// The file is replaced by a rename, so only its directory has to be writable.
+	dir := filepath.Dir(path)
+	if err := unix.Access(dir, unix.W_OK|unix.X_OK); err != nil {
+		return fmt.Errorf("write to %s: %w", dir, err)
+	}
+	return nil
+}
+
+// checkReplaceable returns an error if path holds something other than a state file. That keeps a mistake in state_file from destroying
+// another file, such as a key.
+func checkReplaceable(path string) error {
+	// A .primary file beside path shows that path is a state file. The next write repairs it, however it is damaged.
+	if _, err := os.Stat(path + primarySuffix); err == nil {
+		return nil
+	}
+	text, err := readRegularText(path)
+	if errors.Is(err, fs.ErrNotExist) || err == nil && looksLikeState(text) {
+		return nil
+	}
+	if _, isUnreadable := errors.AsType[*fs.PathError](err); isUnreadable {
+		return err
+	}
+	return fmt.Errorf("%s is not a state file and will not be replaced, so give state_file another path", path)
+}
+
+// looksLikeState accepts an empty file, and JSON with the key that every version writes.
+func looksLikeState(text []byte) bool {
+	text = bytes.TrimSpace(text)
+	return len(text) == 0 || text[0] == '{' && bytes.Contains(text, []byte(`"system_identifier"`))
+}

@@ -1,0 +1,229 @@
+package statefile
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"fencepost/actors/shard/shardstate"
+	"fencepost/internal/role"
+	"fencepost/soak/rig/try"
+	"fencepost/test/kit/saved"
+)
+
+// Files as the programs have written them: format 1 before the first release, format 2 in it, and with all keys up to 0.4.0.
+const (
+	format1 = `{"system_identifier":"7588122031470263345","generation":2,"timeline":3}` + "\n"
+	keysOf2 = `{"system_identifier":"7588122031470263345","generation":2,"timeline":3,"host":"10.0.0.2:5432","seen":"2020-01-02T03:04:05.678Z",` +
+		`"forgotten":"2020-01-01T00:00:00Z","claims":[{"host":"10.0.0.3:5432","system_identifier":"7588122031470263345","generation":2,"timeline":4,` +
+		`"seen":"2020-01-02T03:04:06Z","member":"m2","observer":"0123456789abcdef0123456789abcdef","seq":17}],"members":["10.0.1.2:7946"]`
+	format2 = keysOf2 + "}\n"
+	copied  = `{"host":"10.0.0.4:5432","system_identifier":"7588122031470263345","timeline":5`
+	allKeys = keysOf2 + `,"forked":[` + copied + `,"position":"99","started":"11","still_writes":true}],` +
+		`"unsettled_promotion":{"timeline":3,"old_timeline":2,"old_primary":"10.0.0.1:5432","lacks_commits":true,"contested":true},` +
+		`"barred":[` + copied + `,"withdrawn":true,"reason":"it was withdrawn","started":"11"}],"promoted_before_forget":[` + copied + `}],` +
+		`"identifier_unconfirmed":true,"missed_forget":true,"fleet_system_identifier":"9"}` + "\n"
+)
+
+var allFiles = map[string]string{
+	mainSuffix: allKeys,
+	primarySuffix: `{"host":"10.0.0.1:5432","system_identifier":"7588122031470263345","timeline":2,"started":"12","position":"1152921504606846977",` +
+		`"transactions":"700","cascaded_standbys":2,"generation":2,"seen":"2020-01-02T03:04:05.678Z"}`,
+	NoticeSuffix: `{"primary":"db:5432","addresses":["10.0.0.1:5432"],"switchover":true,"generation":4,"system_identifier":"7","posted":"2020-01-02T00:00:00Z",` +
+		`"spent":true,"vacated":true,"sitting":"10.0.0.1:5432","started":"2020-01-01T00:00:00Z"}`,
+	lostSuffix: `[{"system_identifier":"7","timeline":1,"position":"5","old_primary":"a","new_primary":"b","bytes":8,"since":"2020-01-01T00:00:00Z","acknowledged":true}]`,
+}
+
+var floor = role.Floor{SystemID: 7588122031470263345, Generation: 2, Timeline: 3}
+
+func lay(t *testing.T, texts map[string]string) (path string) {
+	t.Helper()
+	path = filepath.Join(t.TempDir(), "state")
+	for suffix, text := range texts {
+		try.Must(t, os.WriteFile(path+suffix, []byte(text), 0o600))
+	}
+	return path
+}
+
+func load(path string) shardstate.Record { return Disk{}.Load(path, zerolog.Nop()) }
+
+func opened(t *testing.T, text string) shardstate.Record {
+	t.Helper()
+	r := load(lay(t, map[string]string{mainSuffix: text}))
+	if r.FloorWithoutPeerClaims() != floor {
+		t.Fatalf("floor %v of %s", r.FloorWithoutPeerClaims(), text)
+	}
+	return r
+}
+
+func save(t *testing.T, path string, r shardstate.Record) string {
+	t.Helper()
+	if _, err := (Disk{}).Save(path, r); err != nil {
+		t.Error(err)
+	}
+	return path
+}
+
+func textOf(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	try.Must(t, err)
+	return string(text)
+}
+
+func TestStateFilesOfOtherVersions(t *testing.T) {
+	opened(t, format1)
+	later := strings.ReplaceAll(format2, `"generation"`, `"later":{"timeline":[9]},"generation"`)
+	oddClaim := strings.Replace(format2, `"claims":[`, `"claims":[{"host":"a later kind"},`, 1)
+	for _, text := range []string{later, oddClaim} {
+		if r := opened(t, text); !shardstate.Equal(r, opened(t, format2)) {
+			t.Errorf("%+v of %s", r, text)
+		}
+	}
+}
+
+// Every key of the released files goes through a record, and comes out as it was.
+func TestReleasedFilesOpenWhole(t *testing.T) {
+	path := save(t, lay(t, nil), load(lay(t, allFiles)))
+	for suffix, text := range allFiles {
+		var want, got any
+		try.Must(t, json.Unmarshal([]byte(text), &want))
+		try.Must(t, json.Unmarshal([]byte(textOf(t, path+suffix)), &got))
+		if !reflect.DeepEqual(got, want) {
+			t.Errorf("state%s was\n%v\nand is\n%v", suffix, want, got)
+		}
+	}
+}
+
+// The first release ignores a file with a key that it does not know, so an ordinary shard's file must stay as that release wrote it.
+func TestStateFileOpensInTheRelease(t *testing.T) {
+	r := opened(t, format2)
+	r.Primary.Set(time.Now(), shardstate.ElectedPrimary{WritableServerID: shardstate.WritableServerID{Host: "a"}})
+	r.Bans.Put(time.Now(), shardstate.ElectionBan{})
+	r.Bans.Replace(time.Now(), nil)
+	if text := textOf(t, save(t, lay(t, nil), r)); text != format2 {
+		t.Errorf("the release has written\n%sand this version writes\n%s", format2, text)
+	}
+}
+
+// An older version rewrites only the main file, and may have had another primary.
+func TestPrimaryIsForgottenAfterAnOlderVersion(t *testing.T) {
+	path := save(t, lay(t, nil), load(lay(t, allFiles)))
+	later := strings.NewReplacer(`"seen":"2020-`, `"seen":"2021-`, `"timeline":3`, `"timeline":6`).Replace(format2)
+	try.Must(t, os.WriteFile(path, []byte(later), 0o600))
+	if r := load(path); r.Primary.Value != (shardstate.ElectedPrimary{}) || r.Floor.Timeline != 6 || r.Promotion.Timeline != 0 {
+		t.Errorf("%+v", r)
+	}
+}
+
+// An older version that lingers has not heard of FORGET, still sees the rejected server, and overwrites the main file.
+func TestOlderVersionUndoesNoForget(t *testing.T) {
+	r := opened(t, format2)
+	at := r.Floor.Seen.Add(time.Second)
+	r.Bans.Put(at, shardstate.ElectionBan{WritableServerID: shardstate.WritableServerID{Host: r.Floor.Host, SystemID: r.SystemID, Timeline: 3}, PromotionWithdrawn: true})
+	r = r.ApplyForget(at)
+	r.Generation, r.SystemID, r.Floor = 3, floor.SystemID, shardstate.TimelineSighting{Timeline: 2, Seen: at.Add(time.Second)}
+	path := save(t, lay(t, nil), r)
+	try.Must(t, os.WriteFile(path, []byte(strings.Replace(format2, `"seen":"2020-`, `"seen":"2021-`, 1)), 0o600))
+	if got := load(path); got.FloorWithoutPeerClaims() != r.FloorWithoutPeerClaims() || len(got.Bans.Values()) != 1 || got.Claims != nil {
+		t.Errorf("the next start knows %+v", got)
+	}
+	if text := textOf(t, save(t, path, r)); !strings.Contains(text, `"generation":3,"timeline":2`) {
+		t.Errorf("the main file is not repaired: %s", text)
+	}
+}
+
+func TestDeletedFilesStayDeleted(t *testing.T) {
+	path := save(t, lay(t, nil), load(lay(t, allFiles)))
+	try.Must(t, os.Remove(path+NoticeSuffix))
+	if r := load(path); r.WebhookNotice != nil || r.FloorWithoutPeerClaims() != floor {
+		t.Errorf("without the notice: %+v", r)
+	}
+	try.Must(t, os.Remove(path))
+	if r := load(path); r.SystemID != 0 || r.Bans != nil {
+		t.Errorf("without the state file: %+v", r)
+	}
+}
+
+func TestOneDamagedFileCostsNoFloor(t *testing.T) {
+	for _, p := range fileSpecs {
+		path := save(t, lay(t, nil), load(lay(t, allFiles)))
+		try.Must(t, os.WriteFile(path+p.suffix, []byte(`{"system_ident`), 0o600))
+		if r := load(path); r.FloorWithoutPeerClaims() != floor || len(r.Bans.Values()) != 1 {
+			t.Errorf("state%s: %+v", p.suffix, r)
+		}
+	}
+}
+
+// An editor that has saved the files costs nothing.
+func TestStateFileAsSaved(t *testing.T) {
+	want := load(lay(t, allFiles))
+	path := save(t, lay(t, nil), want)
+	for name, form := range saved.Forms {
+		texts := map[string]string{}
+		for _, p := range fileSpecs {
+			texts[p.suffix] = textOf(t, form.Copy(t, path+p.suffix))
+		}
+		if got := load(lay(t, texts)); !shardstate.Equal(got, want) {
+			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}
+
+// During an upgrade, a process and its successor have the same state file.
+func TestStateFileWithTwoWriters(t *testing.T) {
+	path, base := lay(t, nil), opened(t, format1)
+	var writers sync.WaitGroup
+	for round := range 10 {
+		for writer := range 2 {
+			r := base
+			r.Bans.Put(time.Now(), shardstate.ElectionBan{WritableServerID: shardstate.WritableServerID{Host: role.Host(fmt.Sprint(round, writer))}})
+			writers.Go(func() { save(t, path, r) })
+		}
+		writers.Wait()
+	}
+	if bars := load(path).Bans; len(bars) != 20 {
+		t.Errorf("%d of 20 bars are left", len(bars))
+	}
+}
+
+func TestFrozenWriterHoldsNobodyUp(t *testing.T) {
+	path, r := lay(t, nil), opened(t, format1)
+	defer lockFile(path + ".lock")()
+	synctest.Test(t, func(t *testing.T) {
+		if got := load(save(t, path, r)); got.FloorWithoutPeerClaims() != floor {
+			t.Errorf("%+v", got)
+		}
+	})
+}
+
+func TestStateReplacesOnlyAStateFile(t *testing.T) {
+	r := opened(t, format1)
+	for text, isState := range map[string]bool{
+		"":                          true,
+		`{"system_identifier":"7",`: true,
+		"\ufeff{\r\n  \"timeline\": 1,\r\n  \"system_identifier\": \"7\"\r\n}": true,
+
+		"a password\n":                    false,
+		"\x30\x82\xff\xfe":                false,
+		"system_identifier = \"7\"\n":     false,
+		`{"host": "db", "password": "p"}`: false,
+	} {
+		path := lay(t, map[string]string{mainSuffix: text})
+		_, _ = Disk{}.Save(path, r) // A refused write must not prepare the way for its retry.
+		_, err := Disk{}.Save(path, r)
+		after := textOf(t, path)
+		if (after != text) != isState || (err == nil) != isState {
+			t.Errorf("%q became %q, with the error %v", text, after, err)
+		}
+	}
+}

@@ -1,0 +1,105 @@
+package cluster
+
+import (
+	"fmt"
+	"maps"
+	"strings"
+	"testing"
+	"time"
+
+	"fencepost/cluster/configdrift"
+)
+
+func TestDifferencesSettleUnlessTheyMove(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		proxies := memFleet(t, newMemnet(22), 3, nil)
+		defer closeAll(proxies)
+		set := func(i int, value, databases string) {
+			proxies[i].send(&SetSettings{Alike: map[string]string{"shards.main.on_promotion": value, "databases": databases}})
+		}
+		expect := func(want string, settled float64) {
+			t.Helper()
+			time.Sleep(configdrift.RolloutGrace * 2 / 3)
+			for _, p := range proxies {
+				var got string
+				for _, d := range p.describe().Differences {
+					got += fmt.Sprint(d.Key, d.Values)
+				}
+				if n := p.counter("fleet_differing_settings", "data"); got != want || n != settled {
+					t.Errorf("%s: %s, %v settled", p.cfg.Member, got, n)
+				}
+			}
+		}
+		set(0, "hold", "a")
+		set(1, "follow", "a")
+		set(2, "follow", "a")
+		expect("shards.main.on_promotion[{follow [m1 m2]} {hold [m0]}]", 0)
+		set(1, "hold", "a")
+		expect("shards.main.on_promotion[{hold [m0 m1]} {follow [m2]}]", 0)
+		expect("shards.main.on_promotion[{hold [m0 m1]} {follow [m2]}]", 1)
+		set(2, "hold", "a\nb")
+		expect("databases.b[{missing [m0 m1]} {present [m2]}]", 0)
+		proxies[2].send(&SetDraining{true})
+		expect("", 0)
+	})
+}
+
+func TestSettingsOfVersion04(t *testing.T) {
+	f := &fleet{cfg: &Config{}, durable: &durable{
+		settings: map[string]string{"shards.main.hosts": "a auto, b auto", "fleet.fleet_size": "3"},
+		alike:    map[string]string{"shards": "main", "shards.main.hosts": "a, b", "shards.main.on_promotion": "follow", "fleet.fleet_max_server_connections": "0"},
+	}}
+	for _, c := range []struct{ key, value, want string }{
+		{"shards.main.hosts", "b auto, a auto", "[]"},
+		{"fleet.fleet_size", "5", "[]"},
+		{"shards.main.hosts", "a auto", `[shards.main.hosts: "a, b" here, "a auto" there]`},
+		{"shards.main.on_promotion", "hold", `[shards.main.on_promotion: "follow" here, "hold" there]`},
+		{"shards.more.hosts", "c auto", `[shards.more: "missing" here, "present" there]`},
+	} {
+		theirs := maps.Clone(f.settings)
+		theirs[c.key] = c.value
+		m := &member{alike: f.convertLegacySettings(theirs)}
+		f.recordDifferingSettings(m)
+		if got := fmt.Sprint(m.differs); got != c.want {
+			t.Errorf("%s = %s: %s", c.key, c.value, got)
+		}
+	}
+}
+
+func TestSettingsOfManyPages(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		proxies := memFleet(t, newMemnet(23), 2, nil)
+		defer closeAll(proxies)
+		for i, p := range proxies {
+			alike := map[string]string{"users": strings.Repeat("x", maxMessage)}
+			for n := range 3 * maxTexts {
+				alike[fmt.Sprintf("databases.d%d.dbname", n)] = strings.Repeat("x", n%2*n/100)
+			}
+			alike["databases.d0.dbname"] = fmt.Sprint(i)
+			p.send(&SetSettings{Alike: alike})
+		}
+		time.Sleep(configdrift.RolloutGrace)
+		if got := fmt.Sprint(proxies[0].row("m1").Differs); got != `[databases.d0.dbname: "0" here, "1" there]` {
+			t.Error(got)
+		}
+	})
+}
+
+func TestUnsetSettingIsNamedSo(t *testing.T) {
+	f := &fleet{cfg: &Config{}, durable: &durable{alike: map[string]string{"databases.a.user": ""}}}
+	m := &member{alike: map[string]string{"databases.a.user": "app"}}
+	f.recordDifferingSettings(m)
+	if got := fmt.Sprint(m.differs); got != `[databases.a.user: not set here, "app" there]` {
+		t.Error(got)
+	}
+}
+
+func TestOverridesOfUsersLeaveTheFirstPageToOtherSettings(t *testing.T) {
+	f := &fleet{durable: &durable{alike: map[string]string{"shards.main.hosts": "a", "users": "u0"}}}
+	for n := range maxTexts {
+		f.alike[fmt.Sprintf("users.u%d.reads", n)] = "fresh"
+	}
+	if got := fmt.Sprint(paginateSettingsRows(f.settingsRows())["0"][:2]); got != "[[shards.main.hosts a ] [users u0 ]]" {
+		t.Error(got)
+	}
+}

@@ -1,0 +1,214 @@
+package main
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+
+	"fencepost/internal/config"
+)
+
+// This file lets a process run from a connection URL, without a settings file (decision 0125).
+
+// urlPlaceholderPath takes the place of the settings file's path in messages and in the log. It has no directory, so relative paths are
+// resolved against the working directory.
+const urlPlaceholderPath = "URL"
+
+const (
+	defaultPort      = 6432
+	defaultSocketDir = "/tmp"
+	// serviceStateDir is the StateDirectory of the systemd unit, and the container image's mount point for a volume.
+	serviceStateDir = "/var/lib/fencepost"
+	// envInImage is set by the Containerfile.
+	envInImage = "FENCEPOST_IN_IMAGE"
+)
+
+// socketDirs are the candidate directories for the Unix socket. A container with a read-only file system can still write to /dev/shm.
+var socketDirs = []string{defaultSocketDir, "/dev/shm"}
+
+// urlOnlyFlags are the flags that serve and check accept only with a URL.
+var urlOnlyFlags = []string{"listen", "port", "tls-cert", "tls-key", "server-ca"}
+
+// acceptURLArgument lets a URL take the place of the command's settings file.
+func acceptURLArgument(c *cobra.Command, o *options) {
+	c.Flags().SortFlags = false
+	addConfigFlag(c, &o.path)
+	o.answers.addURLFlags(c, "address for clients, or * for all (default: 127.0.0.1)")
+	findFile := c.PreRun
+	c.PreRunE = func(c *cobra.Command, args []string) error {
+		findFile(c, args)
+		example := "fencepost " + c.Name() + " postgres://USER@HOST1,HOST2/DATABASE"
+		hasNoFile := !c.Flags().Changed("config") && isFileMissing(o.path)
+		given := slices.IndexFunc(urlOnlyFlags, c.Flags().Changed)
+		switch {
+		case hasNoFile && os.Getenv(envInImage) != "":
+			return o.useDatabaseURLVariable()
+		case o.path == "":
+			return errors.New("the name of the file or the URL is empty. If it comes from a variable, check that the variable is set")
+		case hasNoFile:
+			return fmt.Errorf("there is no settings file at %s or ./%s. Name one, write one with fencepost init, or give a URL:\n  %s",
+				defaultConfigPath, localConfigPath, example)
+		case given >= 0 && !o.isURL():
+			return fmt.Errorf("--%s does not apply to a settings file. Edit the file, or give a URL:\n  %s", urlOnlyFlags[given], example)
+		}
+		return nil
+	}
+}
+
+// useDatabaseURLVariable gives a container without a settings file the arguments env:DATABASE_URL --listen '*'.
+func (o *options) useDatabaseURLVariable() error {
+	if os.Getenv("DATABASE_URL") == "" {
+		return fmt.Errorf("mount a settings file at %s, or set DATABASE_URL to a URL such as postgres://USER:PASSWORD@HOST1,HOST2/DATABASE", defaultConfigPath)
+	}
+	o.path = "env:DATABASE_URL"
+	o.answers.listen = cmp.Or(o.answers.listen, "*")
+	return nil
+}
+
+// loadConfigFromURL returns the settings that init would write for the URL. They have no console user, because nobody would know that
+// user's password.
+func (o options) loadConfigFromURL() (*config.Config, error) {
+	a := o.answers
+	if err := a.fillFromURL(o.path); err != nil {
+		return nil, err
+	}
+	d := a.loneDraft(urlPlaceholderPath)
+	var warnings []config.Problem
+	warn := func(key, rule string) { warnings = append(warnings, config.Problem{Key: key, Rule: rule}) }
+
+	var err error
+	d.state, err = chooseStateFile(a.hosts)
+	if err != nil {
+		warn("shards.main.state_file", fmt.Sprintf("no directory can be written (%v). Fencepost forgets failovers when it restarts, "+
+			"and may then write to an old primary. Set XDG_STATE_HOME to a directory that lasts", err))
+	}
+	d.socketDir = chooseSocketDir()
+	if d.socketDir == "" {
+		warn("fencepost.unix_socket_dir", "neither "+strings.Join(socketDirs, " nor ")+" can be written, so explain, top and console cannot log in")
+	}
+	if a.url.HasPassword && !strings.HasPrefix(o.path, "env:") {
+		warn("", "the password is on the command line, where other users of this machine can read it. Use PGPASSWORD, ~/.pgpass or env:NAME")
+	}
+	return a.configFromDraft(d, warnings)
+}
+
+// errNoPassword does not name the user. If the URL lacks a colon, the user name may contain the password.
+var errNoPassword = errors.New("there is no password for the URL's user: supply it in PGPASSWORD, ~/.pgpass or the URL. " +
+	"Clients need it to log in to Fencepost, so choose one even if the servers ask for none")
+
+// configFromDraft builds the settings from a draft. A reload builds them again, and so rereads the password file and the certificates.
+func (a *answers) configFromDraft(d draft, warnings []config.Problem) (*config.Config, error) {
+	if err := a.findPassword(); err != nil {
+		return nil, err
+	}
+	if a.password == "" {
+		return nil, errNoPassword
+	}
+	text := string(a.text(d))
+	made := config.Translation{
+		Text:    text,
+		At:      slices.Repeat([]string{urlPlaceholderPath}, strings.Count(text, "\n")),
+		Notes:   warnings,
+		IsOfURL: true,
+		Load:    func(string) (*config.Config, error) { return a.configFromDraft(d, warnings) },
+	}
+	return made.Parse(urlPlaceholderPath)
+}
+
+// stateFileName returns a name that depends only on the set of hosts. Processes for the same cluster therefore share a state file, whatever
+// their ports and users, and processes for different clusters do not.
+func stateFileName(hosts []string) string {
+	sorted := slices.Sorted(slices.Values(hosts))
+	digest := sha256.Sum256([]byte(strings.Join(sorted, ",")))
+	return fmt.Sprintf("%x.state", digest[:8])
+}
+
+// findStateFile returns the state file that this user's process has written while serving a URL with the given hosts, or "". It creates
+// nothing.
+func findStateFile(hosts []string) string {
+	for _, dir := range stateDirs() {
+		path := filepath.Join(dir, stateFileName(hosts))
+		if checkWritable(dir) == nil && !isFileMissing(path) {
+			return path
+		}
+	}
+	return ""
+}
+
+// chooseStateFile returns the path of the state file in the first of stateDirs that is writable. It creates the directory if necessary.
+func chooseStateFile(hosts []string) (string, error) {
+	var failures []string
+	for _, dir := range stateDirs() {
+		err := os.MkdirAll(dir, 0o700)
+		if err == nil {
+			err = checkWritable(dir)
+		}
+		if err == nil {
+			return filepath.Join(dir, stateFileName(hosts)), nil
+		}
+		failures = append(failures, err.Error())
+	}
+	return "", errors.New(cmp.Or(strings.Join(failures, "; "), "HOME is not set"))
+}
+
+// stateDirs lists the conventional directories for a state file, the preferred one first. The service's directory comes before the home
+// directory, because in a container the home directory is not on a volume.
+func stateDirs() (dirs []string) {
+	if ofSystemd, _, _ := strings.Cut(os.Getenv("STATE_DIRECTORY"), ":"); filepath.IsAbs(ofSystemd) {
+		dirs = append(dirs, ofSystemd)
+	}
+	if xdg := os.Getenv("XDG_STATE_HOME"); filepath.IsAbs(xdg) {
+		dirs = append(dirs, filepath.Join(xdg, "fencepost"))
+	}
+	if !isFileMissing(serviceStateDir) {
+		dirs = append(dirs, serviceStateDir)
+	}
+	if home := os.Getenv("HOME"); filepath.IsAbs(home) {
+		dirs = append(dirs, filepath.Join(home, ".local", "state", "fencepost"))
+	}
+	return dirs
+}
+
+// chooseSocketDir returns the first of socketDirs that is writable, or "".
+func chooseSocketDir() string {
+	for _, dir := range socketDirs {
+		if checkWritable(dir) == nil {
+			return dir
+		}
+	}
+	return ""
+}
+
+func checkWritable(dir string) error {
+	if err := unix.Access(dir, unix.W_OK|unix.X_OK); err != nil {
+		return fmt.Errorf("write to %s: %w", dir, err)
+	}
+	return nil
+}
+
+// redactURLInArgs replaces the URL in os.Args with a placeholder, because admin_http shows os.Args at /debug/pprof/cmdline.
+func redactURLInArgs(url string) {
+	for i, arg := range os.Args {
+		if strings.Contains(arg, url) {
+			os.Args[i] = urlPlaceholderPath
+		}
+	}
+}
+
+// addPortConflictHint adds to an "address in use" error which two ports Fencepost needs. The conflict may be on a port that the command
+// line does not show.
+func addPortConflictHint(err error, port int) error {
+	if errors.Is(err, syscall.EADDRINUSE) {
+		return fmt.Errorf("%w\nFencepost needs port %d for clients, and %d for its status page. Choose another pair with --port", err, port, port+1)
+	}
+	return err
+}

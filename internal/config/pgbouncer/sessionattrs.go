@@ -1,0 +1,101 @@
+package pgbouncer
+
+import (
+	"slices"
+	"strings"
+
+	"fencepost/internal/config"
+)
+
+// This file decides whether a line of [databases] follows the primary, and which servers its clients then get (decision 0126).
+
+// sessionAttrsKey is libpq's key for choosing among several hosts. PgBouncer does not have it.
+const sessionAttrsKey = "target_session_attrs"
+
+// targetBySessionAttrs maps libpq's values of target_session_attrs to targets. "read-only" is missing because no target matches it: it
+// accepts a read-only primary, but not a writable primary.
+var targetBySessionAttrs = map[string]config.Target{
+	"read-write":     config.TargetReadWrite,
+	"primary":        config.TargetReadWrite,
+	"standby":        config.TargetStandby,
+	"prefer-standby": config.TargetPreferStandby,
+	"any":            config.TargetAny,
+}
+
+// defaultFailoverMaxReconnect is the failover_max_reconnect that the command init writes. A line that follows the primary gets it as a default.
+const defaultFailoverMaxReconnect = "120s"
+
+// followsPrimary reports whether a line of [databases] follows the primary, which means that its hosts become a monitored shard. The key
+// "target" alone does not have this effect on a line with one host, because version 0.6.0 serves such a line without a monitor.
+func followsPrimary(pairs []entry, hostCount int) bool {
+	return hasKey(pairs, sessionAttrsKey) || hasKey(pairs, "target") && hostCount > 1
+}
+
+// writeShardAndTarget writes the settings shard and target for a line that follows the primary. It returns the line's key=value pairs that
+// the caller must still write.
+func (im *importer) writeShardAndTarget(shard *shard, pairs []entry) (rest []entry) {
+	target := im.parseTarget(pairs)
+	shard.mayNeedPrimary = shard.mayNeedPrimary || target != config.TargetStandby
+	im.writeLine("shard = %s", quote(shard.name))
+	im.writeLine("target = %s", quote(string(target)))
+	// The default goes to the database and not to [fencepost], where it would change the lines that do not follow the primary.
+	if !hasKey(pairs, "failover_max_reconnect") && !hasKey(im.pgbouncerEntries, "failover_max_reconnect") {
+		im.writeLine("failover_max_reconnect = %s", quote(defaultFailoverMaxReconnect))
+	}
+	for _, p := range pairs {
+		switch {
+		case isTargetKey(p.key):
+		case isShardKey(p.key):
+			im.setForShard(shard, p)
+		case p.key == "load_balance_hosts":
+			im.addWarning(p, "has no effect, because "+sessionAttrsKey+" chooses the host; remove it")
+		case p.key == "hosts", p.key == "shard":
+			im.fatalProblems = append(im.fatalProblems, config.Problem{At: p.at, Key: p.key, Rule: "is a key of Fencepost's TOML format; list the servers in host"})
+		default:
+			rest = append(rest, p)
+		}
+	}
+	return rest
+}
+
+func isTargetKey(key string) bool { return key == sessionAttrsKey || key == "target" }
+
+// parseTarget returns the target that a line asks for with target_session_attrs or target. It records a fatal problem for a value that is
+// unsupported, or that contradicts the line's other target.
+func (im *importer) parseTarget(pairs []entry) config.Target {
+	const values = "read-write, primary, standby, prefer-standby or any"
+	var chosen config.Target
+	for _, p := range pairs {
+		if !isTargetKey(p.key) {
+			continue
+		}
+		target, isKnown := targetBySessionAttrs[strings.ToLower(withoutQuotes(p.value))]
+		problem := config.Problem{At: p.at, Key: p.key, Value: quote(p.value)}
+		switch {
+		case strings.Contains(p.value, "="): // The value is empty, so p.value is the next pair, which may be a password.
+			problem.Value = ""
+			problem.Rule = "has no value; write " + values
+		case !isKnown:
+			problem.Rule = "is not supported; write " + values
+		case chosen != "" && chosen != target:
+			problem.Rule = "contradicts the line's other target; keep only " + sessionAttrsKey
+		default:
+			chosen = target
+			continue
+		}
+		im.fatalProblems = append(im.fatalProblems, problem)
+	}
+	return chosen
+}
+
+// checkPorts records a fatal problem unless there is one port for all hosts or one for each host, as libpq requires. Guessing the ports
+// could leave out the next primary.
+func (im *importer) checkPorts(line entry, hosts, ports []string) {
+	if len(ports) > 1 && len(ports) != len(hosts) {
+		im.fatalProblems = append(im.fatalProblems, config.Problem{At: line.at, Key: "port", Rule: "must be one port for all hosts, or one for each name in host"})
+	}
+}
+
+func hasKey(entries []entry, key string) bool {
+	return slices.ContainsFunc(entries, func(e entry) bool { return e.key == key })
+}

@@ -1,0 +1,8 @@
+package ownsql
+
+// CancelPermissionQuery returns the OID of the current role, whether that role may execute pg_cancel_backend() and pg_terminate_backend(),
+// the server's version, and the session's user as the server reports it. The query identifies the two functions by their OIDs, because the
+// OIDs are the same in every version of PostgreSQL, whereas one of the signatures has changed.
+const CancelPermissionQuery = `SELECT pg_catalog.to_regrole(pg_catalog.quote_ident(CURRENT_USER))::pg_catalog.oid,` +
+	` pg_catalog.has_function_privilege(2171::pg_catalog.oid, 'EXECUTE'), pg_catalog.has_function_privilege(2096::pg_catalog.oid, 'EXECUTE'),` +
+	` pg_catalog.current_setting('server_version_num'), pg_catalog.current_setting('session_authorization')`
