@@ -12,23 +12,28 @@ markdown_extensions:
   - toc: {permalink: true}
   - pymdownx.superfences
 validation: {omitted_files: warn, unrecognized_links: warn, anchors: warn}
-not_in_nav: dev/decisions/0*
+not_in_nav: |
+  dev/decisions/0*
+  troubleshooting.md
 nav:
   - Home: index.md
-  - Read these first:
+  - One process:
       - 1. Start in five minutes: start.md
       - 2. Install: install.md
-      - 3. A fleet of three with TLS: first-fleet.md
-      - 4. Going to production: production.md
-      - 5. How it works, and what to do on call: how-it-works.md
+  - From PgBouncer:
+      - 1. Coming from another pooler: migrate.md
+      - 2. PgBouncer compatibility: compatibility.md
+  - A fleet:
+      - 1. A fleet of three with TLS: first-fleet.md
+      - 2. Going to production: production.md
+      - 3. How it works, and what to do on call: how-it-works.md
   - Four questions:
       - What can go wrong?: limits.md
-      - I was paged: runbook.md
+      - I was paged, or something is wrong: runbook.md
       - What must my application do?: applications.md
       - Is it safe to install?: security.md
   - Guides:
       - Compared with other poolers: comparison.md
-      - Coming from another pooler: migrate.md
       - Pool modes: pool-modes.md
       - Failover: failover.md
       - When two servers accept writes: two-primaries.md
@@ -40,7 +45,6 @@ nav:
       - Drivers: drivers.md
       - Session state from triggers and functions: session-state.md
       - Reads on standbys: reads.md
-      - Which statements go to a standby: read-statements.md
       - Saving parses and round trips: fewer-trips.md
       - Containers and Kubernetes: containers.md
       - Testing failovers under load: soak-your-fleet.md
@@ -48,7 +52,6 @@ nav:
       - Diagnosing a full pool: holders.md
       - Logs: logs.md
       - Sizing: sizing.md
-      - Troubleshooting: troubleshooting.md
       - Upgrading Fencepost: upgrading.md
       - Upgrading PostgreSQL: upgrade-postgresql.md
   - Reference:
@@ -58,7 +61,6 @@ nav:
       - Console: console.md
       - Metrics: metrics.md
       - Errors: errors.md
-      - PgBouncer compatibility: compatibility.md
       - Glossary: glossary.md
   - In depth:
       - Lost connections: replay.md
@@ -66,6 +68,7 @@ nav:
       - Cluster managers: managers.md
       - Cancelling queries: cancel.md
       - Benchmarks: benchmarks.md
+      - Upgrading from older versions: upgrading-older.md
   - For contributors:
       - Map of the code: dev/code-map.md
       - Walks through the code: dev/walks.md
