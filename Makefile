@@ -9,8 +9,8 @@ MAKEFLAGS += --no-print-directory
 
 # Looked for once, when a target first needs it.
 GO = $(eval GO := $$(shell scripts/go.sh))$(if $(GO),$(GO),$(error no Go toolchain))
-LINT := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
-GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.10.0
+LINT := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.16.0
+GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.11.0
 PREFIX ?= /usr/local
 
 # With these, install, demo and test share all compiled packages, and so do all clones. The compiler spends a third of its time collecting
@@ -26,7 +26,7 @@ help:
 	@$(LIST_TARGETS) Makefile
 	@echo
 	@echo "  For more targets, run make help-test, make help-soak or make help-packaging."
-	@echo "  You need Go 1.26 or newer. The demo, tests, benchmarks and soak runs also need PostgreSQL."
+	@echo "  You need Go 1.27 or newer. The demo, tests, benchmarks and soak runs also need PostgreSQL."
 	@echo "  As root on Debian, each target installs what it lacks."
 
 .PHONY: help-test help-soak help-packaging

@@ -1,6 +1,6 @@
 module fencepost/test/parser
 
-go 1.26.0
+go 1.27.0
 
 require (
 	fencepost v0.0.0
@@ -11,7 +11,7 @@ require (
 	github.com/pganalyze/pg_query_go/v6 v6.2.5 // indirect
 	github.com/tetratelabs/wazero v1.12.0 // indirect
 	github.com/wasilibs/wazero-helpers v0.0.0-20250123031827-cd30c44769bb // indirect
-	golang.org/x/sys v0.50.0 // indirect
+	golang.org/x/sys v0.51.0 // indirect
 )
 
 replace fencepost => ../..
