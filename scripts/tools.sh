@@ -16,9 +16,9 @@ for tool; do
 	command -v "$tool" >/dev/null && continue
 	echo "== installing $tool in $cache"
 	case $tool in
-	nfpm) from_go github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.41.3 ;;
-	cyclonedx-gomod) from_go github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.9.0 ;;
-	mkdocs) from_pypi mkdocs==1.6.1 mkdocs-material==9.8.3 ;;
+	nfpm) from_go github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.1 ;;
+	cyclonedx-gomod) from_go github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0 ;;
+	mkdocs) from_pypi mkdocs==1.6.1 mkdocs-material==9.8.4 ;;
 	kubernetes-validate) from_pypi kubernetes-validate==1.37.0 ;;
 	helm | docker-compose | kube-apiserver)
 		command -v micromamba >/dev/null || { echo "install $tool, or micromamba to get it from conda-forge"; exit 1; }

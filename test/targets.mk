@@ -168,7 +168,7 @@ test-asyncpg: build ## asyncpg's own tests, directly and in both modes (PG=versi
 test-monitoring: ## the status page in Chromium, its cost, and the alerts in Prometheus (FENCEPOST_E2E_FOR=1h: that long a calm)
 	@command -v prometheus promtool >/dev/null || { echo '== install Prometheus first (Debian: prometheus; the package starts a service)'; exit 1; }
 	@scripts/install.sh postgresql node chromium
-	npm install --prefix out/browser --ignore-scripts --no-audit --no-fund playwright-core@1.66.1 axe-core@4.14.1
+	npm install --prefix out/browser --ignore-scripts --no-audit --no-fund playwright-core@1.66.1 axe-core@4.14.2
 	NODE_PATH=$(CURDIR)/out/browser/node_modules $(GO) test -count=1 -timeout 2h -v -tags monitoring -run '^TestMonitoring' ./test/e2e/operations
 
 .PHONY: test-managers

@@ -17,20 +17,20 @@ import (
 
 // JDBC returns the archive of PostgreSQL's driver for Java. It needs Maven.
 func JDBC() (string, error) {
-	return archive("org.postgresql", "postgresql", "42.7.13", "6e0e4cc2d8cae902084f8a2b18728b073a6fd9d1f87c9d8bff8f298c18185b93")
+	return archive("org.postgresql", "postgresql", "42.7.15", "9776fca62dfc84f312d5c1aff9791f6f3cf56d518a8eca4a3a8dca7a95ef8881")
 }
 
 // HikariCP returns a class path with that pool and the driver. It needs Maven.
 func HikariCP() (classPath string, err error) {
 	defer try.Catch(&err)
 	driver := try.Get(JDBC())
-	pool := try.Get(archive("com.zaxxer", "HikariCP", "6.3.0", "07c6344059af30a135144209c7c8bd666b8823124422ec859864d209d4ab7ca1"))
-	logger := try.Get(archive("org.slf4j", "slf4j-api", "2.0.17", "7b751d952061954d5abfed7181c1f645d336091b679891591d63329c622eb832"))
+	pool := try.Get(archive("com.zaxxer", "HikariCP", "7.1.0", "2be45c641b841e81df87292e181f2c203500c5f0e9a1676f135927387f3cf40b"))
+	logger := try.Get(archive("org.slf4j", "slf4j-api", "2.0.20", "7e1446499b359675d8aabe6af2de86b85e72ae8a2a932c0b40d0e5ba57097439"))
 	return strings.Join([]string{driver, pool, logger}, ":"), nil
 }
 
 // mavenCopy is the plugin that fetches an artifact.
-const mavenCopy = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy"
+const mavenCopy = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy"
 
 // archive returns a Java archive that is pinned by its SHA-256.
 func archive(group, name, version, digest string) (_ string, err error) {
@@ -51,7 +51,7 @@ var nodeProject embed.FS
 
 // NodePostgres returns a folder for NODE_PATH, which also has Knex. It needs npm. The lock file pins every package by its digest.
 func NodePostgres() (string, error) {
-	dir, err := cached("node-postgres-8.16.3-knex-3.3.0", func(dir string) (err error) {
+	dir, err := cached("node-postgres-8.23.1-knex-3.3.0", func(dir string) (err error) {
 		defer try.Catch(&err)
 		project := try.Get(fs.Sub(nodeProject, "node"))
 		try.To(os.CopyFS(dir, project))
@@ -62,8 +62,8 @@ func NodePostgres() (string, error) {
 
 // These are requirements for Python.
 const (
-	Psycopg  = "psycopg[binary]==3.3.9"
-	Psycopg2 = "psycopg2-binary==2.9.10"
+	Psycopg  = "psycopg[binary]==3.3.11"
+	Psycopg2 = "psycopg2-binary==2.9.13"
 )
 
 var punctuation = regexp.MustCompile(`[^\w.]+`)

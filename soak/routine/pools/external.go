@@ -46,7 +46,7 @@ func Fetch() (err error) {
 }
 
 func fetchPython() (string, error) {
-	return fetch.Python(fetch.Psycopg, "psycopg-pool==3.3.0", fetch.Psycopg2, "SQLAlchemy==2.0.44")
+	return fetch.Python(fetch.Psycopg, "psycopg-pool==3.3.4", fetch.Psycopg2, "SQLAlchemy==2.1.11")
 }
 
 func openHikariCP(c Config) (Pool, error) {
