@@ -97,8 +97,7 @@ func connect(t *testing.T, exchange func(user string) *Exchange, user, password 
 }
 
 // TestPgconn logs a real client in. Passwords that only PostgreSQL's own
-// SASLprep gets right are left to TestVerifiersOfPostgreSQL: pgx prepares them
-// otherwise and fails with PostgreSQL itself too.
+// SASLprep gets right are left to TestVerifiersOfPostgreSQL.
 func TestPgconn(t *testing.T) {
 	for _, password := range []string{`p$:,=\"'`, "pass\u00a0word", "\U0001F511 key"} {
 		verifier := verifierOf(t, password, []byte("sixteen bytes it"), DefaultIterations)
