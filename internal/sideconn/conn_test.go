@@ -39,8 +39,9 @@ func newRig(t *testing.T, answers ...pgproto3.BackendMessage) *rig {
 		r.cancels++
 		return nil, errors.ErrUnsupported
 	}
+	key := wire.CancelKey{PID: 1, Secret: []byte("four")}
 	var err error
-	r.Conn, err = Adopt(LoggedInSocket{Socket: near, DialForCancel: countCancel, Timeout: time.Second})
+	r.Conn, err = Adopt(LoggedInSocket{Socket: near, CancelKey: key, DialForCancel: countCancel, Timeout: time.Second})
 	if err != nil {
 		t.Fatal(err)
 	}
