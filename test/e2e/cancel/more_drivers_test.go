@@ -61,7 +61,8 @@ func cancelJS(t *testing.T, at Place) {
 	t.Helper()
 	modules, err := fetch.NodePostgres()
 	Must(t, err)
-	out, err := at.Command(t, []string{"NODE_PATH=" + modules}, "node", "testdata/drivers/node/cancel.js")
+	// Client.cancel itself reads a property that the driver has deprecated.
+	out, err := at.Command(t, []string{"NODE_PATH=" + modules}, "node", "--no-deprecation", "testdata/drivers/node/cancel.js")
 	if err != nil {
 		t.Errorf("node-postgres: %v", err)
 	}

@@ -104,7 +104,7 @@ func (o offer) commands(t *testing.T, path string) {
 	for line := range strings.Lines(listed) {
 		names = append(names, strings.Fields(line)[0])
 	}
-	flag := regexp.MustCompile(`(?m)^ +(?:(-\w), )?(--[a-z-]+)(?: (\w+))?  .*?( \(default .*\))?$`)
+	flag := regexp.MustCompile(`(?m)^ +(?:(-\w), )?(--[a-z-]+)(?:\[=true\|false\])?(?: (\w+))?  .*?( \(default .*\))?$`)
 	for _, name := range names {
 		command := strings.TrimSpace("fencepost " + name)
 		_, usage, _ := strings.Cut(printed(t, path, append(strings.Fields(name), "--help")...), "\nUsage:\n")

@@ -210,7 +210,7 @@ func TestSoakCannotRun(t *testing.T) {
 	Must(t, err)
 	url := "postgres://app:" + soakPassword + "@" + FreeAddr(t) + "/app"
 	for args, want := range map[string]string{
-		"": "name at least one member", url: "log in", "--for " + url: "lacks its value", "--html " + url: "name of a file", "--for 10 " + url: "missing unit",
+		"": "name at least one member", url: "log in", "--for " + url: "lacks its value", "--html " + url: "name of a file", "--for 10 " + url: "must be a duration",
 		"--clients 0 " + url: "--clients must", "--rate NaN " + url: "--rate must", "--json " + t.TempDir() + "/no/x " + url: "cannot write", "--odd": "unknown flag",
 	} {
 		c := exec.Command(path, append([]string{"soak"}, strings.Fields(args)...)...)
