@@ -15,6 +15,8 @@ programs=("$bin"/{postgres,initdb,pg_ctl,pg_basebackup})
 modules=("${bin%/bin}"/lib/{plpgsql,libpqwalreceiver,dict_snowball}.so)
 mapfile -t libraries < <(ldd "${programs[@]}" "${modules[@]}" | grep -oP '/\S+(?= \(0x)' | sort -u)
 cp -RL --parents "${programs[@]}" "${modules[@]}" "${libraries[@]}" /usr/share/zoneinfo/{UTC,Etc} root
+# Without its cache, the loader finds no library outside the standard directories, such as those of a newer GCC.
+cp --parents /etc/ld.so.cache root
 mkdir -p "root/usr/share/postgresql/$version"
 cp -RL "/usr/share/postgresql/$version"/{*.*,extension,timezonesets,tsearch_data} "root/usr/share/postgresql/$version"
 
