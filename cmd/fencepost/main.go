@@ -18,7 +18,7 @@ import (
 )
 
 // version is set at build time (-ldflags -X main.version=…); version.go adds the commit.
-var version = "0.7.0-dev"
+var version = "0.8.0-dev"
 
 func main() {
 	config.HideLibpqVariables()

@@ -26,7 +26,7 @@ const Release040 = "780a1d1c"
 const Release050 = "780c69c7"
 
 // Releases are the commits whose promises docs/upgrading.md keeps, oldest first. Each offers all that the one before did.
-var Releases = []string{"bf8ab11", "80d5331", "57bb7daa", Release040, Release050, fetch.LastRelease}
+var Releases = []string{"bf8ab11", "80d5331", "57bb7daa", Release040, Release050, "ca2bbea5", fetch.LastRelease}
 
 // WithRecentReleases runs a parallel subtest with the program of version 0.4.0, and one with that of the last release.
 func WithRecentReleases(t *testing.T, test func(t *testing.T, program string)) {

@@ -13,7 +13,7 @@ import (
 )
 
 // LastRelease is the commit of the newest release.
-const LastRelease = "ca2bbea5"
+const LastRelease = "a2965f67"
 
 // ErrNoHistory says that the working directory is not in a clone that has the commit.
 var ErrNoHistory = errors.New("the history is not here (git fetch --unshallow)")
