@@ -14,7 +14,6 @@ markdown_extensions:
 validation: {omitted_files: warn, unrecognized_links: warn, anchors: warn}
 not_in_nav: |
   dev/decisions/0*
-  troubleshooting.md
 nav:
   - Home: index.md
   - One process:
@@ -68,7 +67,6 @@ nav:
       - Cluster managers: managers.md
       - Cancelling queries: cancel.md
       - Benchmarks: benchmarks.md
-      - Upgrading from older versions: upgrading-older.md
   - For contributors:
       - Map of the code: dev/code-map.md
       - Walks through the code: dev/walks.md

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"slices"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
@@ -37,7 +38,13 @@ func (f *fleet) received(ctx actor.Context, now time.Time, msg *received) {
 	from := f.roster.byBoot[l.from]
 	mayComeLate := l.kind == answerMessage || l.kind == farewellMessage
 	switch {
-	case l.to != f.cfg.Boot, from == nil, from.self, from.state != Alive && !mayComeLate:
+	case l.to != f.cfg.Boot, from == nil, from.self:
+		f.counts.misdirected++
+		return
+	case from.IsTooOld && l.kind == requestMessage:
+		f.refuseTooOldMember(from, l.request)
+		return
+	case from.state != Alive && !mayComeLate:
 		f.counts.misdirected++
 		return
 	case !from.messages.fresh(l.number):
@@ -81,18 +88,17 @@ func (f *fleet) receivedState(ctx actor.Context, now time.Time, msg *receivedSta
 	}
 	f.counts.states++
 	f.heardRecords(ctx, now, msg.at, message)
-	knowsOrders := f.mergeRosterAndOrders(msg.at, evidence.ExtractExtraPayload(message))
-	if !knowsOrders { // An older version does not strike off its own earlier runs.
-		f.store.withRoll(func(r *membership.Roster) { r.RecordDirectAnswer(now, from) })
-	}
+	f.mergeRosterAndOrders(msg.at, evidence.ExtractExtraPayload(message))
 	if flags&statePaused != 0 && !f.ready && !f.awaitsPause {
 		// The operator was told that all members pause. Within the lease the order arrives here, too, or the others resume.
 		f.awaitsPause, f.waitUntil = true, now.Add(PauseLease)
 		f.cfg.Log.Info().Msg("fleet: a switchover is under way: writes wait")
 	}
+	if m := f.roster.byBoot[from]; m != nil && m.IsTooOld {
+		return
+	}
 	f.heard = true
-	// A member of an older version cannot tell of a pause, so the rest of the round is awaited.
-	if flags&stateReady != 0 && knowsOrders {
+	if flags&stateReady != 0 {
 		f.joined = true
 		f.becomeReady(ctx, now)
 	}
@@ -110,6 +116,10 @@ func (f *fleet) nodeSeen(now time.Time, msg *nodeSeen) {
 	}
 	if was := f.roster.byName[msg.node.name]; was != nil && was.Boot != m.Boot { // a node whose metadata changed its mind
 		f.nodeGone(now, &nodeGone{msg.node.name})
+	}
+	if m.IsTooOld {
+		f.tooOldMemberSeen(now, msg.node, m)
+		return
 	}
 	seen, fresh := f.roster.seen(now, msg.node, m)
 	f.store.locked(func(t *evidence.Table) { t.Joined(m.Boot) })
@@ -130,6 +140,9 @@ func (f *fleet) nodeSeen(now time.Time, msg *nodeSeen) {
 func (f *fleet) nodeGone(now time.Time, msg *nodeGone) {
 	if f.closing { // A member that has said goodbye gets no goodbyes, so it would take whoever leaves with it for dead.
 		return
+	}
+	if m := f.roster.byName[msg.name]; m != nil {
+		m.runsTooOld = false
 	}
 	m := f.roster.gone(now, msg.name)
 	if m == nil {
@@ -211,7 +224,7 @@ func (f *fleet) farewells() map[node][]byte {
 	f.store.withRoll(func(r *membership.Roster) { r.RecordOwnDeparture(now) })
 	annex := f.store.annex(now)
 	all := make(map[node][]byte)
-	for _, m := range f.roster.others() {
+	for _, m := range slices.Concat(f.roster.others(), f.roster.tooOldMembers()) {
 		l := &message{kind: farewellMessage, from: f.cfg.Boot, to: m.Boot, number: f.store.number.Add(1), tail: annex}
 		if b, err := l.encode(); err == nil {
 			all[m.node] = b

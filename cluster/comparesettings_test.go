@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"fmt"
-	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -44,26 +43,21 @@ func TestDifferencesSettleUnlessTheyMove(t *testing.T) {
 	})
 }
 
-func TestSettingsOfVersion04(t *testing.T) {
-	f := &fleet{cfg: &Config{}, durable: &durable{
-		settings: map[string]string{"shards.main.hosts": "a auto, b auto", "fleet.fleet_size": "3"},
-		alike:    map[string]string{"shards": "main", "shards.main.hosts": "a, b", "shards.main.on_promotion": "follow", "fleet.fleet_max_server_connections": "0"},
-	}}
-	for _, c := range []struct{ key, value, want string }{
-		{"shards.main.hosts", "b auto, a auto", "[]"},
-		{"fleet.fleet_size", "5", "[]"},
-		{"shards.main.hosts", "a auto", `[shards.main.hosts: "a, b" here, "a auto" there]`},
-		{"shards.main.on_promotion", "hold", `[shards.main.on_promotion: "follow" here, "hold" there]`},
-		{"shards.more.hosts", "c auto", `[shards.more: "missing" here, "present" there]`},
-	} {
-		theirs := maps.Clone(f.settings)
-		theirs[c.key] = c.value
-		m := &member{alike: f.convertLegacySettings(theirs)}
-		f.recordDifferingSettings(m)
-		if got := fmt.Sprint(m.differs); got != c.want {
-			t.Errorf("%s = %s: %s", c.key, c.value, got)
+// The previous release also sends settings that may differ on purpose.
+func TestSettingsThatAreNotComparedAreDropped(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		proxies := memFleet(t, newMemnet(24), 3, nil)
+		defer closeAll(proxies)
+		proxies[0].send(&SetSettings{Alike: map[string]string{"fencepost.pool_mode": "session"}})
+		for _, p := range proxies[1:] {
+			own := p.cfg.Member
+			p.send(&SetSettings{Alike: map[string]string{"fencepost.pool_mode": "transaction", "fencepost.max_client_conn": own, "shards.main.later": own}})
 		}
-	}
+		time.Sleep(configdrift.RolloutGrace)
+		if got := proxies[0].describe().Differences; len(got) != 1 || got[0].Key != "fencepost.pool_mode" {
+			t.Errorf("%+v", got)
+		}
+	})
 }
 
 func TestSettingsOfManyPages(t *testing.T) {
@@ -90,16 +84,6 @@ func TestUnsetSettingIsNamedSo(t *testing.T) {
 	m := &member{alike: map[string]string{"databases.a.user": "app"}}
 	f.recordDifferingSettings(m)
 	if got := fmt.Sprint(m.differs); got != `[databases.a.user: not set here, "app" there]` {
-		t.Error(got)
-	}
-}
-
-func TestOverridesOfUsersLeaveTheFirstPageToOtherSettings(t *testing.T) {
-	f := &fleet{durable: &durable{alike: map[string]string{"shards.main.hosts": "a", "users": "u0"}}}
-	for n := range maxTexts {
-		f.alike[fmt.Sprintf("users.u%d.reads", n)] = "fresh"
-	}
-	if got := fmt.Sprint(paginateSettingsRows(f.settingsRows())["0"][:2]); got != "[[shards.main.hosts a ] [users u0 ]]" {
 		t.Error(got)
 	}
 }

@@ -61,8 +61,8 @@ type MemberRow struct {
 	Differs []string
 	// Shares are sorted by server. There are none for a member that is not alive, or that runs without fleet_max_server_connections.
 	Shares []ShareRow
-	// SharesFindings is false for version 0.4, whose silence says nothing about its health.
-	SharesFindings bool
+	// IsTooOld says that the member is running, but with a version before OldestPeerVersion. Its State is then Dead.
+	IsTooOld bool
 	// Summary is the text of another member's last PublishSummary, or "" if that has expired.
 	Summary string
 }
@@ -121,7 +121,7 @@ func (f *fleet) outOfContact(now time.Time, e membership.Entry) *member {
 		m = *known
 	}
 	// A goodbye comes by a stream, which memberlist's own word of the departure can overtake.
-	awaitsGoodbye := m.Draining && now.Sub(m.since) < leaveTimeout
+	awaitsGoodbye := m.Draining && !m.IsTooOld && now.Sub(m.since) < leaveTimeout
 	m.since = e.UpdatedAt
 	switch {
 	case e.HasLeft():
@@ -142,7 +142,7 @@ func (f *fleet) memberRows(now time.Time) []MemberRow {
 			Member: m.Member, Self: m.self, Address: m.node.addr.String(), State: m.state, Since: m.since, Version: m.Version, Boot: m.Boot.String(),
 			PeerID: m.PeerID, RoundTrip: m.trip, LastHeard: m.heard, Clients: m.clients, Servers: m.servers, Draining: m.Draining,
 			Admin: m.Admin, Differs: slices.Clone(m.differs), Absences: len(m.recentAbsences(now)),
-			SharesFindings: m.SharesFindings, Summary: f.summaryOf(now, m),
+			IsTooOld: m.runsTooOld && m.state == Dead, Summary: f.summaryOf(now, m),
 		}
 		if !m.node.addr.IsValid() {
 			r.Address = ""

@@ -83,10 +83,9 @@ func (f *fleet) publishSummary(text []byte) {
 		return
 	}
 	var to []node
-	for _, m := range f.roster.others() {
-		if m.SharesFindings {
-			to = append(to, m.node)
-		}
+	// A member that is too old gets the summary too, because that is how its status page comes to say so.
+	for _, m := range slices.Concat(f.roster.others(), f.roster.tooOldMembers()) {
+		to = append(to, m.node)
 	}
 	parts := slices.Collect(slices.Chunk(text, summaryPartBytes))
 	f.summaryEdition++

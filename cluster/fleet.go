@@ -44,7 +44,6 @@ type durable struct {
 	names         map[evidence.Shard]string
 	attached      Attach
 	meta          meta
-	settings      map[string]string
 	alike         map[string]string
 	settingsPages map[string][][]string // See paginateSettingsRows.
 	differences   []configdrift.Difference
@@ -231,7 +230,6 @@ func (f *fleet) started(ctx actor.Context, now time.Time) {
 	if f.meta.Member == "" {
 		f.meta = meta{Boot: f.cfg.Boot, PeerID: f.cfg.PeerID, Member: f.cfg.Member, Version: f.cfg.Version, Admin: f.cfg.AdminAddr}
 		f.meta.HasRandomPeerID = f.cfg.Renumbered != nil
-		f.meta.SharesFindings = true
 		f.waitUntil = now.Add(f.cfg.JoinWait)
 	}
 	f.configure(now)
@@ -240,6 +238,9 @@ func (f *fleet) started(ctx actor.Context, now time.Time) {
 	for _, m := range f.roster.others() { // of before a restart: those who are still there will be seen again
 		f.roster.gone(now, m.node.name)
 		f.store.locked(func(t *evidence.Table) { t.Left(now, m.Boot) })
+	}
+	for _, m := range f.roster.tooOldMembers() {
+		m.runsTooOld = false
 	}
 	for _, subs := range f.subscribers {
 		for _, s := range subs {
@@ -339,5 +340,6 @@ func (f *fleet) tick(ctx actor.Context, now time.Time, msg *tick) {
 	for _, problem := range f.roster.twins(now) {
 		f.journal.note(zerolog.ErrorLevel, problem, "")
 	}
+	f.reportTooOldMembers()
 	f.arm(now)
 }

@@ -52,9 +52,10 @@ type member struct {
 	cancels  int           // for it that it has not dealt with yet
 	summary  summaryAssembler
 	alike    map[string]string // its SetSettings.Alike, as far as they are known
-	asked    settingsDigests   // of the settings that it was asked about last
+	asked    uint64            // the digest of the settings that it was asked about last
 	differs  []string          // settings in which it differs
 
+	runsTooOld   bool        // IsTooOld, and memberlist has it as alive; its state is Dead nevertheless
 	absences     []time.Time // when it has lately fallen silent
 	hasSuccessor bool        // a later run of its name has arrived
 	arrived      time.Time   // when this member first saw it
@@ -136,7 +137,7 @@ func (r *roster) remove(m *member) {
 func (r *roster) expire(now time.Time) {
 	var gone []*member
 	for _, m := range r.byName {
-		if m.state != Alive {
+		if m.state != Alive && !m.runsTooOld {
 			gone = append(gone, m)
 		}
 	}

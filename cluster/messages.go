@@ -116,7 +116,7 @@ type (
 		// the cancel is dropped, or no answer comes within CancelAckTimeout. It does not block.
 		Done func()
 		// Answer carries a reply, and is called before Done. The fleet calls it for each member that it has tried, with nothing if that
-		// member has not replied, as versions up to 0.4.0 never do. In what is sent to the fleet it may be nil.
+		// member has not replied. In what is sent to the fleet it may be nil.
 		Answer func(reply []byte)
 	}
 	// Operate has every member that is alive, this one included, carry out an operation. Reply gets one OperationResult when
@@ -170,8 +170,6 @@ type (
 	SetSettings struct {
 		// Alike are the settings that package configdrift compares.
 		Alike map[string]string
-		// Settings are those that versions 0.4 and 0.5 expect beside them.
-		Settings map[string]string
 	}
 	// PublishSummary sends this member's findings to the members that read them. Text has 1 to MaxSummaryBytes bytes. It may be lost, and
 	// expires after SummaryTTL, so the sender repeats it. Nothing answers.

@@ -12,29 +12,29 @@ import (
 type meta struct {
 	Boot     evidence.Boot
 	PeerID   uint32
-	Settings uint64 // digest of the settings that members should have in common; 0: not told
 	Draining bool
 	Member   string
 	Version  string
 	Admin    string
 
 	SharesLimit     bool   // It has fleet_max_server_connections, and reads notes.
-	SharesFindings  bool   // It sends and reads summaries.
 	IsMarked        bool   // All its servers show its mark while it is connected to them.
 	Alike           uint64 // is the digest of SetSettings.Alike; 0: not told
 	HasRandomPeerID bool
 	// FormerPeerIDs are the numbers that it has given up after collisions, the latest first. Unused places are 0.
 	FormerPeerIDs [8]uint32
+	// IsTooOld is set by decodeMeta for a version before OldestPeerVersion. It is not encoded.
+	IsTooOld bool
 }
 
-// flagRandomPeerID stands for HasRandomPeerID. With it, FormerPeerIDs follow the texts, where version 0.4 ignores them.
+// flagRandomPeerID stands for HasRandomPeerID. With it, FormerPeerIDs follow the texts.
 const flagRandomPeerID = 0x80
 
 // flagSharesLimit stands for SharesLimit.
 const flagSharesLimit = 0x40
 
-// flagSharesFindings stands for SharesFindings. With it, Alike comes last.
-const flagSharesFindings = 0x20
+// flagAlwaysSet must be set for version 0.7, which otherwise neither reads Alike nor sends its findings.
+const flagAlwaysSet = 0x20
 
 // flagMarked stands for IsMarked.
 const flagMarked = 0x10
@@ -44,26 +44,24 @@ const (
 	maxMemberName = 128
 	maxVersion    = 64
 	maxAdmin      = 128
-
-	metaVersion = 1
 )
+
+// metaVersion is 2 from version 0.8 on. It says which members can work together, and does not change the layout.
+const metaVersion = 2
 
 func (m meta) encode() []byte {
 	b := append([]byte{metaVersion}, m.Boot[:]...)
 	b = binary.BigEndian.AppendUint32(b, m.PeerID)
-	b = binary.BigEndian.AppendUint64(b, m.Settings)
-	var flags byte
+	b = binary.BigEndian.AppendUint64(b, unknownSettingsDigest)
+	var flags byte = flagAlwaysSet
 	if m.Draining {
-		flags = 1
+		flags |= 1
 	}
 	if m.HasRandomPeerID {
 		flags |= flagRandomPeerID
 	}
 	if m.SharesLimit {
 		flags |= flagSharesLimit
-	}
-	if m.SharesFindings {
-		flags |= flagSharesFindings
 	}
 	if m.IsMarked {
 		flags |= flagMarked
@@ -81,20 +79,19 @@ func (m meta) encode() []byte {
 			b = binary.BigEndian.AppendUint32(b, peerID)
 		}
 	}
-	if m.SharesFindings {
-		b = binary.BigEndian.AppendUint64(b, m.Alike)
-	}
-	return b
+	return binary.BigEndian.AppendUint64(b, m.Alike)
 }
 
 // decodeMeta reads what another member says of itself. A later version may have more behind it.
 func decodeMeta(b []byte) (m meta, err error) {
 	in := &input{b: b}
-	if in.u8() == 0 {
+	version := in.u8()
+	if version == 0 {
 		return m, errors.New("metadata: no version")
 	}
 	copy(m.Boot[:], in.next(len(m.Boot)))
-	m.PeerID, m.Settings = in.u32(), in.u64()
+	m.PeerID = in.u32()
+	in.u64() // This is the place of unknownSettingsDigest.
 	flags := in.u8()
 	m.Draining = flags&1 != 0
 	m.SharesLimit = flags&flagSharesLimit != 0
@@ -106,8 +103,8 @@ func decodeMeta(b []byte) (m meta, err error) {
 			m.FormerPeerIDs[i] = in.u32()
 		}
 	}
-	m.SharesFindings = flags&flagSharesFindings != 0
-	if m.SharesFindings {
+	m.IsTooOld = version < metaVersion && (flags&flagAlwaysSet == 0 || tooOldVersions.MatchString(m.Version))
+	if !m.IsTooOld {
 		m.Alike = in.u64()
 	}
 	if in.short || m.Member == "" || m.Boot == (evidence.Boot{}) {

@@ -24,11 +24,11 @@ type request struct {
 	answers  []*Answer
 	deadline time.Time
 	reply    chan<- OperationResult
-	cancels  *member         // it is a cancel for this member
-	done     func()          // of a cancel
-	settings *member         // it asked for the settings of this member only
-	asked    settingsDigests // of those settings
-	rows     [][]string      // of the pages that have arrived
+	cancels  *member    // it is a cancel for this member
+	done     func()     // of a cancel
+	settings *member    // it asked for the settings of this member only
+	asked    uint64     // the digest of those settings
+	rows     [][]string // of the pages that have arrived
 }
 
 // servedRequest is an operation that this member is asked for.
@@ -205,7 +205,7 @@ func (f *fleet) expireRequests(now time.Time) {
 
 func (f *fleet) failRequest(id uint64, r *request, why string) {
 	if r.settings != nil {
-		r.settings.asked = settingsDigests{} // again at the next occasion
+		r.settings.asked = 0 // again at the next occasion
 		delete(f.requests, id)
 		return
 	}

@@ -36,7 +36,7 @@ type message struct {
 	err     string        // answer
 	rows    [][]string    // answer
 
-	// tail is what versions up to 0.4.0 neither send nor read: the roll's digest in a request, and an annex in an answer or a farewell.
+	// tail is the roll's digest in a request, and an annex in an answer or a farewell.
 	tail []byte
 }
 

@@ -83,7 +83,7 @@ func FuzzMeta(f *testing.F) {
 
 func TestMetaFits(t *testing.T) {
 	long := strings.Repeat("x", 300)
-	m := meta{Boot: evidence.Boot{1}, PeerID: 3, Settings: 9, Draining: true, Member: long, Version: long, Admin: long}
+	m := meta{Boot: evidence.Boot{1}, PeerID: 3, Alike: 9, Draining: true, Member: long, Version: long, Admin: long}
 	m.HasRandomPeerID, m.FormerPeerIDs = true, [8]uint32{0: 2000, 7: 3000}
 	b := m.encode()
 	if len(b) > memberlist.MetaMaxSize {

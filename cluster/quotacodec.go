@@ -9,7 +9,7 @@ import (
 	"fencepost/cluster/connquota"
 )
 
-// This file encodes connquota.Message. Such a message goes only to members whose metadata has SharesLimit, so version 0.4 never sees one.
+// This file encodes connquota.Message. Such a message goes only to members whose metadata has SharesLimit.
 //
 // The message's own timestamps make a duplicate harmless. It gets no message number, because quota messages are so frequent that they would
 // push a slow cancel out of the receiver's window of message numbers.

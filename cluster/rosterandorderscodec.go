@@ -10,8 +10,7 @@ import (
 	"fencepost/cluster/membership"
 )
 
-// rosterAndOrders is a snapshot of the roster together with the fleet orders. It is sent at the end of a push/pull state or of a message,
-// where versions up to 0.4.0 ignore it.
+// rosterAndOrders is a snapshot of the roster together with the fleet orders. It is sent at the end of a push/pull state or of a message.
 //
 // It is encoded as a sequence of records. Each has a kind, a length of four bytes, and a body. The decoder skips unknown kinds and trailing
 // fields, which a later version may add. Times are sent as ages.
@@ -107,9 +106,7 @@ func (i *input) rosterEntry(now time.Time) (e membership.Entry) {
 	if e.Addr.UnmarshalBinary(i.lengthPrefixedBytes()) != nil {
 		i.short = true
 	}
-	if len(i.b) > 0 { // Version 0.5 ends the record here.
-		e.LockUse = membership.LivenessLockUse(i.u8())
-	}
+	e.LockUse = membership.LivenessLockUse(i.u8())
 	return e
 }
 

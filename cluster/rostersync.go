@@ -50,7 +50,7 @@ func (f *fleet) silentMembers() []*member {
 // effectiveFleetSize returns an upper bound on the fleet's size, given the number of members that are in contact. Beyond fleet_size, a
 // missing member counts only until a new member replaces it. Otherwise the entries of a series of crashes would outnumber a healthy fleet.
 func (f *fleet) effectiveFleetSize(inContact int) int {
-	return max(f.cfg.Size, inContact+f.roster.vacancies)
+	return max(f.cfg.Size, inContact+len(f.roster.tooOldMembers())+f.roster.vacancies)
 }
 
 // quorum returns how many members, including this one, must be in contact for this member not to be isolated. That is half of the fleet,
@@ -76,7 +76,7 @@ func (f *fleet) recordLiveMembers(now time.Time) {
 			if m.IsMarked {
 				lockUse = membership.UsesLivenessLocks
 			}
-			if m.state == Alive {
+			if m.state == Alive || m.runsTooOld {
 				r.RecordAlive(now, m.Boot, m.Member, m.node.addr, lockUse)
 			}
 		}
@@ -95,17 +95,16 @@ func (f *fleet) maintainRoster(now time.Time) {
 	}
 }
 
-// mergeRosterAndOrders merges another member's encoded roster and fleet orders into this member's. It returns false if encoded is empty or
-// unreadable.
-func (f *fleet) mergeRosterAndOrders(now time.Time, encoded []byte) bool {
+// mergeRosterAndOrders merges another member's encoded roster and fleet orders into this member's.
+func (f *fleet) mergeRosterAndOrders(now time.Time, encoded []byte) {
 	if len(encoded) == 0 {
-		return false
+		return
 	}
 	a, err := decodeRosterAndOrders(encoded, now)
 	if err != nil {
 		f.counts.skipped++
 		f.journal.note(zerolog.WarnLevel, "unreadable records were skipped: another version, or corrupt", err.Error())
-		return false
+		return
 	}
 	isCorrected := false
 	f.store.withRoll(func(r *membership.Roster) {
@@ -121,7 +120,6 @@ func (f *fleet) mergeRosterAndOrders(now time.Time, encoded []byte) bool {
 	if isCorrected {
 		f.sendRosterAndOrders(f.store.annex(now), f.roster.others()...)
 	}
-	return true
 }
 
 // sendRosterAndOrders sends an encoded rosterAndOrders to the given members at once. If a message is lost, a later push/pull delivers the
@@ -158,6 +156,7 @@ func (f *fleet) rosterDigest() (digest []byte) {
 // waiting for that member.
 func (f *fleet) handleMemberLeaving(now time.Time, from *member) {
 	from.farewell = true
+	from.runsTooOld = false
 	if from.state == Dead {
 		from.state = Left
 		f.logGone(from) // The goodbye arrived late, so the log has already called this member dead.

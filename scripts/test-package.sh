@@ -90,7 +90,7 @@ eventually inside test ! -e "/proc/$old"
 
 step "with a watchdog, SIGTERM to the old process of an upgrade leaves the new one running"
 mkdir $root/etc/systemd/system/fencepost.service.d
-for access in '' NotifyAccess=all; do # as the package has it, and as a copy of an earlier unit does
+for access in '' NotifyAccess=all; do # as the package has it, and as an operator's own unit may
 	printf '[Service]\nWatchdogSec=%s\n%s\n' $watchdog "$access" >$root/etc/systemd/system/fencepost.service.d/test.conf
 	inside systemctl daemon-reload
 	inside systemctl restart fencepost

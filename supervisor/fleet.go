@@ -3,7 +3,6 @@ package supervisor
 import (
 	"fmt"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
@@ -87,7 +86,7 @@ func (s *Fencepost) tellFleet() {
 func (s *Fencepost) Fleet() *actor.PID { return s.tree.fleet }
 
 func settingsToCompare(cfg *config.Config) *cluster.SetSettings {
-	return &cluster.SetSettings{Alike: cfg.FleetComparedSettings(), Settings: olderSettings(cfg)}
+	return &cluster.SetSettings{Alike: cfg.FleetComparedSettings()}
 }
 
 // describeFleet needs a fleet. The description is empty if the fleet's actor does not answer within stopLimit.
@@ -100,31 +99,6 @@ func (s *Fencepost) describeFleet() cluster.Description {
 	case <-time.After(stopLimit):
 		return cluster.Description{}
 	}
-}
-
-// olderSettings are the settings that version 0.4 compares. They are a wire format: versions 0.4 and 0.5 report a difference if a key
-// is added, left out or written in another way. To compare a new setting, give its field the tag "compare".
-func olderSettings(cfg *config.Config) map[string]string {
-	all := map[string]string{}
-	for name, sh := range cfg.Shards {
-		var hosts []string
-		for _, h := range sh.Hosts {
-			hosts = append(hosts, h.Addr+" "+string(h.Role))
-		}
-		for key, value := range map[string]any{"hosts": strings.Join(hosts, ", "), "system_identifier": sh.SystemIdentifier, "evidence_ttl": sh.EvidenceTTL,
-			"on_two_writers": sh.OnTwoWriters, "failover_policy": sh.FailoverPolicy} {
-			all["shards."+name+"."+key] = fmt.Sprint(value)
-		}
-		if sh.OnPromotion == config.PromotionHold {
-			all["shards."+name+".on_promotion"] = string(sh.OnPromotion)
-		}
-	}
-	f := cfg.Fleet
-	all["fleet.fleet_size"], all["fleet.fleet_max_db_connections"], all["fleet.isolated"] = fmt.Sprint(f.Size), fmt.Sprint(f.MaxDBConnections), string(f.Isolated)
-	if f.MaxServerConnections > 0 {
-		all["fleet.fleet_max_server_connections"] = fmt.Sprint(f.MaxServerConnections)
-	}
-	return all
 }
 
 // reloadFleet applies what a reload may change of the fleet.

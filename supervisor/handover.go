@@ -79,11 +79,25 @@ func TakeOver(f *config.Fencepost) (in Inherited, err error) {
 	} else if err != nil {
 		return in, err
 	}
+	if err := checkPredecessorTakesRequests(f); err != nil {
+		return in, errors.Join(err, c.Close())
+	}
 	if in.Listeners, err = receiveSockets(c); err != nil {
 		return in, errors.Join(err, c.Close())
 	}
 	in.predecessor = c
 	return in, nil
+}
+
+// checkPredecessorTakesRequests fails unless the running process has a socket for requests. Without one, its clients would go on writing
+// during a switchover, and this process would not learn of its failovers.
+func checkPredecessorTakesRequests(f *config.Fencepost) error {
+	names, err := socketsWithPrefix(offerPath(f) + ".")
+	canTell := knowsPeers && err == nil
+	if canTell && !slices.ContainsFunc(names, hasKnownSuffix) {
+		return errors.New("the running process is too old, or the name of unix_socket_dir is too long: stop that process, and then start this one")
+	}
+	return nil
 }
 
 func receiveSockets(c *net.UnixConn) (all []net.Listener, err error) {
@@ -125,8 +139,6 @@ func offerSockets(s *Fencepost) {
 		_, _ = in.predecessor.Write([]byte{took}) // it may have ended by itself
 		name := make([]byte, maxPassedBack)
 		if n, _ := in.predecessor.Read(name); n > 0 { // it has let go of offerPath
-			b.predecessor.pid = peerPID(in.predecessor)
-			s.peerProcesses.predecessor.Store(&b.predecessor)
 			b.predecessor.socket.Store(&net.UnixAddr{Name: string(name[:n])})
 			_, _ = in.predecessor.Read(name) // and of admin_http
 		}

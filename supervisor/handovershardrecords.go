@@ -1,7 +1,6 @@
 package supervisor
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -9,7 +8,6 @@ import (
 
 	"fencepost/actors/admin/orders"
 	"fencepost/actors/shard"
-	"fencepost/actors/shard/shardstate"
 	"fencepost/actors/shard/statefile"
 	"fencepost/internal/config"
 	"fencepost/internal/guard"
@@ -84,8 +82,7 @@ func formerShardNames(databases []string, before, next map[string]*shard.Shard) 
 
 // seedShardsFromPeer gives the shards the records from another process's response. It must be called before the shards' actors start.
 func (s *Fencepost) seedShardsFromPeer(a *peerResponse) {
-	for name, sh := range s.shards {
-		sh.InheritRecord(shardstate.Record{WebhookNotice: a.Notices[name]}) // Versions up to 0.4.0 send only the notices.
+	for _, sh := range s.shards {
 		sh.InheritMatchingRecords(a.ShardRecords)
 	}
 }
@@ -109,7 +106,6 @@ func (s *Fencepost) mergePeerShardRecords(others []shard.SharedRecord) {
 // ExchangeShardRecords implements orders.Process. It exchanges the shards' records with the other processes on the same port, and returns
 // those processes.
 func (s *Fencepost) ExchangeShardRecords(ctx context.Context) []orders.PeerProcess {
-	const tooOld = "its version is older"
 	own := sharedRecordsOf(s.currentShards())
 	hasOtherHosts := func(k shard.SharedRecord) bool {
 		return !slices.ContainsFunc(own, k.IsSameShard)
@@ -118,13 +114,11 @@ func (s *Fencepost) ExchangeShardRecords(ctx context.Context) []orders.PeerProce
 	for _, a := range answers {
 		s.mergePeerShardRecords(a.ShardRecords)
 		s.mergePeerOrders(a.Orders)
-		if !a.AcceptsShardRecords {
-			a.Refusal = cmp.Or(a.Refusal, tooOld)
-		} else if i := slices.IndexFunc(a.ShardRecords, hasOtherHosts); i >= 0 {
+		if i := slices.IndexFunc(a.ShardRecords, hasOtherHosts); i >= 0 {
 			a.Refusal = "its shard " + a.ShardRecords[i].Shard + " has other hosts"
 		}
 	}
-	return s.peerProcesses.listFromResponses(answers, tooOld)
+	return peerProcessesOf(answers)
 }
 
 // shareShardStateUntilAlone exchanges shard records periodically, until this process is alone on its port. It need not resume for a process

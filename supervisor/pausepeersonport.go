@@ -1,7 +1,6 @@
 package supervisor
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -43,12 +42,8 @@ func (s *Fencepost) mergePeerOrders(encoded []byte) {
 func (s *Fencepost) RunOnPeerProcesses(ctx context.Context, limit time.Duration, verb string, args []string) (all []cluster.Answer) {
 	q := &peerRequest{Orders: s.encodeOrdersForPeers(), Operation: &peerOperation{Verb: verb, Args: args, Timeout: limit}}
 	for _, a := range s.peerProcesses.askAll(ctx, q) {
-		failure := a.Refusal
-		if !a.takesOrders {
-			failure = cmp.Or(failure, "it takes no orders from this process")
-		}
-		if failure == "" || s.peerProcesses.isRunning(ctx, a.pid) {
-			all = append(all, cluster.Answer{Member: orders.PeerProcess{PID: a.pid}.String(), Rows: a.Rows, Err: failure})
+		if a.Refusal == "" || s.peerProcesses.isRunning(ctx, a.pid) {
+			all = append(all, cluster.Answer{Member: orders.PeerProcess{PID: a.pid}.String(), Rows: a.Rows, Err: a.Refusal})
 		}
 	}
 	return all

@@ -10,52 +10,42 @@ import (
 	"fencepost/soak/rig/try"
 )
 
-// A process of a version without a socket for the others stays known when those that took over from it have ended.
-func TestLingererIsHandedOn(t *testing.T) {
+// A predecessor without a usable socket for requests would go on writing during a switchover.
+func TestTakeOverNeedsASocketForRequests(t *testing.T) {
 	t.Parallel()
-	addr := &net.UnixAddr{Name: "@" + rand.Text()}
-	lingerer := try.Get(net.ListenUnix(passBackNetwork, addr))
-	defer lingerer.Close()
-	cfg := new(config.Config)
-	cfg.Fencepost.UnixSocketDir = "@" + rand.Text()
-	start := func() *Fencepost {
-		s := new(Fencepost)
-		s.config.Store(cfg)
-		discoverPeerProcesses(s, cfg)
-		go servePeerProcesses(s)
-		t.Cleanup(s.peerProcesses.closeListeners)
-		return s
+	f := &config.Fencepost{UnixSocketDir: "@" + rand.Text()}
+	listen := func(suffix string) {
+		ln := try.Get(net.ListenUnix("unix", &net.UnixAddr{Name: offerPath(f) + suffix}))
+		t.Cleanup(func() { ln.Close() })
 	}
-	s, p := start(), &predecessor{pid: 1}
-	p.socket.Store(addr)
-	s.peerProcesses.predecessor.Store(p)
-	for range 2 {
-		next := start()
-		s.peerProcesses.closeListeners()
-		if s = next; len(s.ContactPeerProcesses(t.Context(), "", nil)) != 1 {
-			t.Fatalf("others: %v", s.ContactPeerProcesses(t.Context(), "", nil))
+	for _, suffix := range []string{"", ".1-abcd"} {
+		listen(suffix)
+		if _, err := TakeOver(f); err == nil || !strings.Contains(err.Error(), "too old") {
+			t.Errorf("with the socket %q: %v", suffix, err)
 		}
 	}
-	lingerer.Close()
-	if all := s.ContactPeerProcesses(t.Context(), "", nil); len(all) != 0 {
-		t.Errorf("after its end: %v", all)
+	others := &peerProcesses{socketPrefix: offerPath(f) + "."}
+	if all := others.ContactPeerProcesses(t.Context(), "", nil); len(all) != 1 || all[0].RefusalReason == "" {
+		t.Errorf("a process that takes no orders: %v", all)
+	}
+	listen(".2-abcd" + takesOrdersSocketSuffix)
+	if err := checkPredecessorTakesRequests(f); err != nil {
+		t.Error(err)
 	}
 }
 
-// A predecessor that is exiting must not pass for one that takes no orders, because that aborts a switchover.
-func TestExitingPredecessorIsNoLingerer(t *testing.T) {
+// Version 0.7 aborts a switchover if it finds a predecessor's socket for cancel requests, but none for other requests.
+func TestExitingPredecessorClosesItsSocketForCancels(t *testing.T) {
 	t.Parallel()
 	old := &Fencepost{stopped: make(chan struct{})}
 	defer close(old.stopped)
 	old.config.Store(new(config.Config))
 	var socket strings.Builder
 	takeCancelsBack(old, &socket)
-	successor := &peerProcesses{earlierPredecessors: []lingeringProcess{{PID: 1, Socket: socket.String()}}}
-	if all := successor.ContactPeerProcesses(t.Context(), "", nil); len(all) != 1 {
-		t.Fatalf("while it has clients: %v", all)
-	}
+	try.Get(net.Dial(passBackNetwork, socket.String())).Close()
 	old.peerProcesses.closeListeners()
-	if all := successor.ContactPeerProcesses(t.Context(), "", nil); len(all) != 0 {
-		t.Errorf("after its last client: %v", all)
+	if c, err := net.Dial(passBackNetwork, socket.String()); err == nil {
+		c.Close()
+		t.Error("the socket is open after its last client")
 	}
 }

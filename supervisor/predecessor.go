@@ -29,17 +29,6 @@ const (
 type predecessor struct {
 	socket  atomic.Pointer[net.UnixAddr] // nil: there is none, or it has ended
 	passing passing
-	pid     int // set before peerProcesses.predecessor
-}
-
-// lives reports whether the process may be there still.
-func (l lingeringProcess) lives() bool {
-	c, err := net.DialUnix(passBackNetwork, nil, &net.UnixAddr{Name: l.Socket})
-	if err == nil {
-		defer c.Close()
-		return sameUser(c)
-	}
-	return !errors.Is(err, syscall.ECONNREFUSED)
 }
 
 // cancel passes a key back on a goroutine, and calls done within limit. Without a predecessor it only returns false.

@@ -9,7 +9,6 @@ import (
 	"fencepost/actors/admin/ask"
 	"fencepost/cluster"
 	"fencepost/cluster/readiness"
-	"fencepost/internal/role"
 )
 
 // This file gathers the inputs for package readiness. A member that has all its primaries does not query the other members, unless it is
@@ -66,16 +65,7 @@ func (s *Fencepost) decideReadiness(watch *readiness.LocalLossDetector) readines
 		return readiness.RedirectDecision{}
 	}
 
-	// inferOffer guesses what a member can serve if its version cannot say so. That member's host checks do not show whether it is
-	// stopping, so the list of members decides that. A stopping member is taken to offer nothing, although it may be serving alone.
-	inferOffer := func(boot string) readiness.ServiceOffer {
-		isStopping := func(m cluster.MemberRow) bool { return m.Boot == boot && m.Draining }
-		if slices.ContainsFunc(fleet.Members, isStopping) {
-			return readiness.ServiceOffer{}
-		}
-		return reports.inferServiceOffer(boot)
-	}
-	offers := admin.AskReadinessOffers(context.Background(), s, inferOffer)
+	offers := admin.AskReadinessOffers(context.Background(), s)
 	var own readiness.ServiceOffer
 	var knowsOwn bool
 	var neighbours []readiness.Peer
@@ -130,20 +120,6 @@ func (all hostReports) lastPrimaryCheckAt(shard string) (last time.Time) {
 		}
 	}
 	return last
-}
-
-// inferServiceOffer infers from a member's host checks what that member can serve. The checks do not show whether the member is paused.
-func (all hostReports) inferServiceOffer(boot string) (o readiness.ServiceOffer) {
-	for _, r := range all {
-		switch {
-		case r.Boot != boot:
-		case r.Elected:
-			o.Primaries = append(o.Primaries, r.Shard)
-		case r.Observation.Verdict == role.InRecovery:
-			o.Standbys = append(o.Standbys, r.Shard)
-		}
-	}
-	return o
 }
 
 func (s *Fencepost) logReadinessChange(was, is readiness.RedirectDecision) {

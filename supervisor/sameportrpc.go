@@ -35,7 +35,7 @@ const (
 	peerProcessTimeout      = 2 * time.Second // for another process to answer
 	maxPeerMessageBytes     = 16 << 20        // of a request or a response
 	memberSocketSuffix      = "-m"            // ends the socket's name for a fleet member
-	takesOrdersSocketSuffix = "-o"            // ends it otherwise, in versions that accept operations
+	takesOrdersSocketSuffix = "-o"            // ends it otherwise
 	staleSocketAge          = time.Minute     // before its removal: the file exists a moment before it listens
 )
 
@@ -63,24 +63,12 @@ func (q *peerRequest) timeout() time.Duration {
 type peerResponse struct {
 	pid           int
 	isFleetMember bool
-	takesOrders   bool
-	Refusal       string                               `json:"refusal,omitempty"` // why the notice was refused, or the request has failed
-	Notices       map[string]*shardstate.WebhookNotice `json:"notices,omitempty"` // by shard, for versions up to 0.4.0
-	ShardRecords  []shard.SharedRecord                 `json:"knowledge,omitempty"`
-	Orders        []byte                               `json:"orders,omitempty"`
-	Rows          [][]string                           `json:"rows,omitempty"` // of an operation
-	// AcceptsShardRecords is set by the versions that merge the ShardRecords of a request.
+	Refusal       string               `json:"refusal,omitempty"` // why the notice was refused, or the request has failed
+	ShardRecords  []shard.SharedRecord `json:"knowledge,omitempty"`
+	Orders        []byte               `json:"orders,omitempty"`
+	Rows          [][]string           `json:"rows,omitempty"` // of an operation
+	// AcceptsShardRecords is true in every response with ShardRecords. Version 0.7 takes a process without it for an older one.
 	AcceptsShardRecords bool `json:"learns,omitempty"`
-	// LingeringPredecessors are the predecessors that the responding process knows of. It passes them on so that they stay known after it
-	// has ended.
-	LingeringPredecessors []lingeringProcess `json:"lingering,omitempty"`
-}
-
-// lingeringProcess is a process that has handed its listening sockets over. Socket is where it receives the cancel requests for its
-// clients.
-type lingeringProcess struct {
-	PID    int    `json:"pid"`
-	Socket string `json:"socket"`
 }
 
 // peerProcesses finds and contacts the other processes that serve this process's port.
@@ -89,11 +77,6 @@ type peerProcesses struct {
 	listener     *net.UnixListener // nil if they cannot find this process
 	// cancelListener receives the cancel requests that a successor passes back to this process. It is nil until there is a successor.
 	cancelListener atomic.Pointer[net.UnixListener]
-	// predecessor is the process whose sockets this process has taken over. If its version has no socket for a peerRequest, its socket for
-	// cancel requests shows whether it is still running.
-	predecessor atomic.Pointer[predecessor]
-	// earlierPredecessors are the predecessors that the other processes knew of when this process started.
-	earlierPredecessors []lingeringProcess
 }
 
 // discoverPeerProcesses opens the socket by which the other processes on the port find this process, and then fetches their shard records
@@ -121,7 +104,6 @@ func discoverPeerProcesses(s *Fencepost, cfg *config.Config) {
 		if a.Refusal != "" {
 			s.log.Warn().Int("pid", a.pid).Str("reason", a.Refusal).Msg("another process on this port did not tell its notices")
 		}
-		o.earlierPredecessors = append(o.earlierPredecessors, a.LingeringPredecessors...)
 		s.seedShardsFromPeer(a)
 		s.mergePeerOrders(a.Orders)
 	}
@@ -160,19 +142,7 @@ func handlePeerRequest(s *Fencepost, c *net.UnixConn) {
 }
 
 func buildStateResponse(s *Fencepost) peerResponse {
-	a := peerResponse{
-		ShardRecords:          sharedRecordsOf(s.currentShards()),
-		AcceptsShardRecords:   true,
-		Notices:               map[string]*shardstate.WebhookNotice{},
-		LingeringPredecessors: s.peerProcesses.lingeringPredecessors(),
-	}
-	a.Orders = s.encodeOrdersForPeers()
-	for _, k := range a.ShardRecords {
-		if k.Record.WebhookNotice != nil {
-			a.Notices[k.Shard] = k.Record.WebhookNotice
-		}
-	}
-	return a
+	return peerResponse{ShardRecords: sharedRecordsOf(s.currentShards()), AcceptsShardRecords: true, Orders: s.encodeOrdersForPeers()}
 }
 
 // applyForwardedNotice passes a cluster manager's webhook report, which another process has forwarded, to the shard that it names. It
@@ -201,38 +171,19 @@ func (o *peerProcesses) ContactPeerProcesses(ctx context.Context, name string, n
 	if notice != nil {
 		q = &peerRequest{Shard: name, Notice: notice}
 	}
-	return o.listFromResponses(o.askAll(ctx, q), "its version cannot receive forwarded reports")
+	return peerProcessesOf(o.askAll(ctx, q))
 }
 
-// listFromResponses lists the processes for which there is a response. It adds those that have handed their listening sockets over and may
-// still be running, but have no socket for requests. tooOld is the text that these get as their RefusalReason.
-func (o *peerProcesses) listFromResponses(answers []*peerResponse, tooOld string) (all []orders.PeerProcess) {
+func peerProcessesOf(answers []*peerResponse) (all []orders.PeerProcess) {
 	for _, a := range answers {
-		all = append(all, orders.PeerProcess{PID: a.pid, Member: a.isFleetMember, TakesPeerOrders: a.takesOrders, RefusalReason: a.Refusal})
-	}
-	for _, l := range o.lingeringPredecessors() {
-		if !slices.ContainsFunc(all, func(o orders.PeerProcess) bool { return o.PID == l.PID }) {
-			all = append(all, orders.PeerProcess{PID: l.PID, RefusalReason: tooOld})
-		}
+		all = append(all, orders.PeerProcess{PID: a.pid, Member: a.isFleetMember, RefusalReason: a.Refusal})
 	}
 	return all
 }
 
-// lingeringPredecessors lists the earlier processes that have handed their listening sockets over, to this process or to one before it, and
-// may still be running.
-func (o *peerProcesses) lingeringPredecessors() (all []lingeringProcess) {
-	known := slices.Clone(o.earlierPredecessors)
-	if p := o.predecessor.Load(); p != nil {
-		if addr := p.socket.Load(); addr != nil {
-			known = append(known, lingeringProcess{p.pid, addr.Name})
-		}
-	}
-	for _, l := range known {
-		if !slices.Contains(all, l) && l.lives() {
-			all = append(all, l)
-		}
-	}
-	return all
+// hasKnownSuffix reports whether a socket for requests belongs to a version that this one can share a port with.
+func hasKnownSuffix(socket string) bool {
+	return strings.HasSuffix(socket, memberSocketSuffix) || strings.HasSuffix(socket, takesOrdersSocketSuffix)
 }
 
 // askAll sends q to the other processes on the port concurrently, and waits for at most q.timeout(). It skips those of another system user.
@@ -263,8 +214,11 @@ func (o *peerProcesses) askAll(ctx context.Context, q *peerRequest) (all []*peer
 			all = append(all, &peerResponse{pid: pid, Refusal: "it cannot be reached: " + err.Error()})
 		case !sameUser(c):
 			_ = c.Close()
+		case !hasKnownSuffix(name): // It would answer an operation without performing it.
+			_ = c.Close()
+			all = append(all, &peerResponse{pid: pid, Refusal: "its version is too old"})
 		default:
-			a := &peerResponse{pid: pid, isFleetMember: strings.HasSuffix(name, memberSocketSuffix), takesOrders: strings.HasSuffix(name, takesOrdersSocketSuffix)}
+			a := &peerResponse{pid: pid, isFleetMember: strings.HasSuffix(name, memberSocketSuffix)}
 			all = append(all, a)
 			talks.Go(func() {
 				defer c.Close()
@@ -318,7 +272,7 @@ func removeStaleSocket(name string) {
 
 // closeListeners closes the sockets on which this process receives cancel requests and the requests of other processes.
 func (o *peerProcesses) closeListeners() {
-	// The socket for cancel requests closes first. A process that has only this socket would be mistaken for a version that takes no
+	// The socket for cancel requests closes first. Version 0.7 would mistake a process that has only this socket for one that takes no
 	// orders.
 	if ln := o.cancelListener.Load(); ln != nil {
 		_ = ln.Close()

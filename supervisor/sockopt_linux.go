@@ -80,8 +80,8 @@ func tuneClient(s eventloop.Socket, f *config.Fencepost) {
 	}
 }
 
-// tuneListeners brings the livenessOptions of the listeners up to date. Clients would inherit outdated ones, and a successor of version
-// 0.4.0 sets none of its own. Like tuneClient, it goes on after an error.
+// tuneListeners brings the livenessOptions of the listeners up to date. Clients would inherit outdated ones. Like tuneClient,
+// it goes on after an error.
 func (b *sockets) tuneListeners(f *config.Fencepost) {
 	untouched, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -151,15 +151,3 @@ func sameUser(c *net.UnixConn) (same bool) {
 
 // knowsPeers: sameUser can tell.
 const knowsPeers = true
-
-// peerPID is the process at the other end; 0 if it is not known.
-func peerPID(c *net.UnixConn) (pid int) {
-	if raw, err := c.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) {
-			if peer, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
-				pid = int(peer.Pid)
-			}
-		})
-	}
-	return pid
-}

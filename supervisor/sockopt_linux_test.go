@@ -101,7 +101,6 @@ func TestNewClientsGetTheReloadedTCPSettings(t *testing.T) {
 			}()
 			expect := func(level int, options map[int]int) {
 				t.Helper()
-				// A successor of version 0.4.0 relies on the listener's options.
 				for whose, fd := range map[string]int{"client": acceptedSocket(t, port), "listener": s.sockets.copies.fds[0]} {
 					for name, want := range options {
 						if got, err := unix.GetsockoptInt(fd, level, name); got != want {

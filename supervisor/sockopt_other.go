@@ -27,5 +27,3 @@ func ignoreConnects([]int) error { return errors.ErrUnsupported }
 func sameUser(*net.UnixConn) bool { return false }
 
 const knowsPeers = false
-
-func peerPID(*net.UnixConn) int { return 0 }

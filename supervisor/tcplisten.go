@@ -71,7 +71,7 @@ func resolveListenAddress(entry string, port int) ([]*net.TCPAddr, error) {
 // openTCP returns the listener inherited from a predecessor for addr, or else opens a new listener.
 func openTCP(addr *net.TCPAddr, f *config.Fencepost, from *Inherited) (net.Listener, error) {
 	if ln, ok := from.take("tcp", addr.String()).(*net.TCPListener); ok {
-		_ = setInheritedSocketOptions(ln, f) // A socket of an older version may refuse an option. The process must listen on it anyway.
+		_ = setInheritedSocketOptions(ln, f) // An inherited socket may refuse an option. The process must listen on it anyway.
 		return ln, nil
 	}
 	// With the network "tcp", package net would open both families for 0.0.0.0 and for ::.

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"fencepost/actors/admin/ask"
-	"fencepost/actors/admin/orders"
 	"fencepost/cluster/readiness"
 )
 
@@ -44,28 +43,22 @@ func (c *Console) readinessOffer(args []string) readiness.ServiceOffer {
 }
 
 // AskReadinessOffers asks the fleet's members which primaries and standbys they can serve. It returns the offer of each member that has
-// answered, this one included, keyed by the member's boot identifier. Version 0.4.0 does not know the request, so the callback infer
-// supplies the offer of a member with that version. The call blocks for at most three seconds, and requires a fleet.
-func AskReadinessOffers(ctx context.Context, ops ProcessControl, infer func(boot string) readiness.ServiceOffer) map[string]readiness.ServiceOffer {
-	return askOffers(ctx, ops, infer)
+// answered, this one included, keyed by the member's boot identifier. The call blocks for at most three seconds, and requires a fleet.
+func AskReadinessOffers(ctx context.Context, ops ProcessControl) map[string]readiness.ServiceOffer {
+	return askOffers(ctx, ops)
 }
 
-// AskReadinessOffersIgnoringDrain is like AskReadinessOffers, but a draining member answers as if it were not stopping. A member with
-// version 0.4.0 gets an empty offer.
+// AskReadinessOffersIgnoringDrain is like AskReadinessOffers, but a draining member answers as if it were not stopping.
 func AskReadinessOffersIgnoringDrain(ctx context.Context, ops ProcessControl) map[string]readiness.ServiceOffer {
-	return askOffers(ctx, ops, func(string) readiness.ServiceOffer { return readiness.ServiceOffer{} }, ignoreDrainArg)
+	return askOffers(ctx, ops, ignoreDrainArg)
 }
 
-func askOffers(ctx context.Context, ops ProcessControl, infer func(boot string) readiness.ServiceOffer, args ...string) map[string]readiness.ServiceOffer {
+func askOffers(ctx context.Context, ops ProcessControl, args ...string) map[string]readiness.ServiceOffer {
 	answers, _ := ask.RunOnAllMembers(ctx, ops, offerTimeout, readinessOfferVerb, args...) // After an error there are no answers, so nobody offers anything.
 	offers := map[string]readiness.ServiceOffer{}
 	for _, a := range answers {
-		boot := a.Boot.String()
-		switch a.Err {
-		case "":
-			offers[boot] = readiness.DecodeServiceOffer(a.Rows)
-		case orders.ErrUnknownOperation.Message:
-			offers[boot] = infer(boot)
+		if a.Err == "" {
+			offers[a.Boot.String()] = readiness.DecodeServiceOffer(a.Rows)
 		}
 	}
 	return offers

@@ -68,9 +68,6 @@ func (x *execution) runOnAllMembers(s statement) error {
 	if err := s.checkArgumentsBeforeFleet(); err != nil {
 		return err // Every member would report the same syntax error.
 	}
-	if err := x.checkFleetSupportsForce(s); err != nil {
-		return err
-	}
 	verb := strings.ToUpper(s.verb())
 	var answers []cluster.Answer
 	var err error
@@ -87,13 +84,6 @@ func (x *execution) runOnAllMembers(s statement) error {
 	}
 	x.out = show.FleetCommandTable(answers).Encode(x.out, verb)
 	return nil
-}
-
-func (x *execution) checkFleetSupportsForce(s statement) error {
-	if !s.isForced {
-		return nil
-	}
-	return x.orderCommand().CheckFleetSupportsForce()
 }
 
 func (s statement) checkArgumentsBeforeFleet() (err *pgerr.Error) {

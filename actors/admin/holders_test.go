@@ -128,15 +128,15 @@ func TestConsoleAndPageShowNoControls(t *testing.T) {
 	})
 }
 
-func TestTextPageAndOldMetrics(t *testing.T) {
+func TestTextPageAndMetrics(t *testing.T) {
 	t.Parallel()
 	inProcess(t, "", func(t *testing.T, p *process) {
 		busy(p, "web")
 		p.shards[0].set(func(s *fakeShard) { s.row.Hosts[7].MonitorErr = "\x1b[2Jgone\r\n\u009b\x9b\a" })
 		has(t, fetch(p, "/", ""), "[2Jgone", "!\x1b", "!\r", "!\x9b", "!\a")
-		has(t, fetch(p, "/metrics", ""), "\nfencepost_pool_cancels{database=\"app\",user=\"app_owner\"} 2\n", "\ngo_memstats_alloc_bytes ",
+		has(t, fetch(p, "/metrics", ""), "\nfencepost_pool_cancels_in_flight{database=\"app\",user=\"app_owner\"} 2\n", "\ngo_memstats_alloc_bytes ",
 			`fencepost_query_calls_total{database="app",query_id="0000000000000007",user="app_owner"} 10`)
-		has(t, fetch(p, "/metrics", "application/openmetrics-text"), "!\nfencepost_pool_cancels{", "!\ngo_memstats_alloc_bytes ", "fencepost_pool_cancels_total{")
+		has(t, fetch(p, "/metrics", "application/openmetrics-text"), "!\ngo_memstats_alloc_bytes ", "fencepost_pool_cancels_total{")
 	})
 }
 

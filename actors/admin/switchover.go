@@ -42,9 +42,6 @@ func switchover(x *execution, s statement) error {
 	if err != nil {
 		return err
 	}
-	if err := x.checkFleetSupportsForce(s); err != nil {
-		return err
-	}
 	members, err := x.orderCommand().Switchover(orders.Switchover{Shard: ref.Name, Limit: limit, Without: without, IsForced: s.isForced})
 	if err != nil {
 		return err

@@ -19,7 +19,7 @@ import (
 const banPublishInterval = 2 * time.Second
 
 // publishUnreachableBans tells the other members about unreachable servers that are banned from election, or whose WAL is known to have
-// forked. Each report has the verdict Unknown, which members of older versions ignore.
+// forked. Each report has the verdict Unknown.
 func (a *decider) publishUnreachableBans(now time.Time) {
 	if now.Sub(a.mem.peers.barsPublished) < banPublishInterval {
 		return

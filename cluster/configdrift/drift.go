@@ -43,8 +43,8 @@ type ValueGroup struct {
 	Members []string
 }
 
-// The values of ShardListKey, DatabaseListKey and UserListKey list the names of a member's sections, joined by ListSeparator. Each name
-// that only some members have becomes a Difference, with a key such as "shards.main" and the values SectionPresent and SectionAbsent.
+// The values of ShardListKey, DatabaseListKey and UserListKey list the names of a member's sections, joined by ListSeparator. Each shard
+// or database that only some members have becomes a Difference, with a key such as "shards.main" and the values SectionPresent and SectionAbsent.
 const (
 	ShardListKey    = "shards"
 	DatabaseListKey = "databases"
@@ -78,15 +78,14 @@ func sectionKey(section, name string) string {
 	return section + "." + name
 }
 
-// MayDifferPerMember reports whether members may differ in a key on purpose. Such a difference is not reported.
-func MayDifferPerMember(key string) bool {
-	section, name, setting := splitKey(key)
-	comparison := config.FleetMismatchKindOf(section, setting)
-	isSentHere := comparison != "" && comparison != config.CompareNone
-	if !isSentHere || name == "" && section != "fencepost" { // The key names a whole section, or a setting that this version does not send.
-		return section == "fencepost" || section == UserListKey
+// IsCompared reports whether this version compares a key of MemberSettings.
+func IsCompared(key string) bool {
+	if key == ShardListKey || key == DatabaseListKey || key == UserListKey {
+		return true
 	}
-	return comparison == config.CompareLegacyOnly
+	section, _, setting := splitKey(key)
+	kind := config.FleetMismatchKindOf(section, setting)
+	return kind != "" && kind != config.CompareNone
 }
 
 // AffectsWriteRouting reports whether the members can disagree about where writes go.
@@ -144,21 +143,24 @@ func groupMembersByValue(members []MemberSettings) membersByKeyAndValue {
 	settings := slices.Sorted(maps.Keys(t))
 	t.expandSectionList(ShardListKey, members)
 	t.expandSectionList(DatabaseListKey, members)
-	t.expandSectionList(UserListKey, members)
+	// Members may list different users on purpose, so that list yields no difference.
+	delete(t, UserListKey)
+	users := membersByKeyAndValue{}
+	users.expandSectionList(UserListKey, members)
 	for _, key := range settings {
-		t.addUnset(key, members)
+		t.addUnset(key, members, users)
 	}
 	return t
 }
 
 // addUnset adds, under the empty value, the members that know the given setting of a user but have left it unset. A member that lacks the
-// user's whole section is skipped, because the missing section is already a difference.
-func (t membersByKeyAndValue) addUnset(key string, members []MemberSettings) {
+// user's whole section, according to users, is skipped.
+func (t membersByKeyAndValue) addUnset(key string, members []MemberSettings, users membersByKeyAndValue) {
 	section, name, setting := splitKey(key)
 	for _, m := range members {
 		_, isSet := m.Settings[key]
 		_, isKnown := m.Settings[section+".."+setting]
-		if isKnown && !isSet && !slices.Contains(t[sectionKey(section, name)][SectionAbsent], m.Name) {
+		if isKnown && !isSet && !slices.Contains(users[sectionKey(section, name)][SectionAbsent], m.Name) {
 			t.add(key, "", m.Name)
 		}
 	}

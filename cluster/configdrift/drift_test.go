@@ -17,14 +17,11 @@ func TestOverrideIsComparedWithMembersThatWouldHaveSentIt(t *testing.T) {
 		"unset":         {map[string]string{UserListKey: "a.reads\nbob", "users..reads": ""}, "users.bob.reads"},
 		"auth_query":    {map[string]string{"users..reads": ""}, "users.bob.reads"},
 		"older version": {map[string]string{UserListKey: "a.reads\nbob"}, ""},
-		"no such user":  {map[string]string{UserListKey: "a.reads", "users..reads": ""}, "users.bob (local)"},
+		"no such user":  {map[string]string{UserListKey: "a.reads", "users..reads": ""}, ""},
 	} {
 		var got string
 		for _, d := range FindDifferences(time.Time{}, []MemberSettings{{"a", own}, {"b", c.other}}, nil) {
 			got += d.Key
-			if MayDifferPerMember(d.Key) {
-				got += " (local)"
-			}
 		}
 		if got != c.want {
 			t.Errorf("%s: %s", name, got)
@@ -35,9 +32,7 @@ func TestOverrideIsComparedWithMembersThatWouldHaveSentIt(t *testing.T) {
 // reported returns the keys of the differences that raise an alert.
 func reported(a, b map[string]string) (keys string) {
 	for _, d := range FindDifferences(time.Time{}, []MemberSettings{{"a", a}, {"b", b}}, nil) {
-		if !MayDifferPerMember(d.Key) {
-			keys += d.Key
-		}
+		keys += d.Key
 	}
 	return keys
 }
@@ -50,7 +45,7 @@ func TestDatabaseOfAnAnswerThatLacksTheList(t *testing.T) {
 	}
 }
 
-func TestVersion05LearnsWhatADatabaseLeavesUnset(t *testing.T) {
+func TestUnsetSettingOfADatabaseIsSent(t *testing.T) {
 	own := &config.Config{Fleet: &config.Fleet{}, Databases: map[string]*config.Database{"shop": {}}}
 	if _, isSent := own.FleetComparedSettings()["databases.shop.pool_mode"]; !isSent {
 		t.Error("pool_mode is not sent")

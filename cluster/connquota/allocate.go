@@ -98,7 +98,7 @@ func (g *allocation) adjustQuota(a serverQuota, server string, load ServerLoad) 
 	parts := make([]ServerClaim, 0, len(g.peerReports)+1)
 	for _, s := range g.peerReports {
 		part := s.ForServer(server)
-		if g.isUnusedQuarterShare(part, part.Reserved) {
+		if g.reservesUnusedQuarterShare(part) {
 			part.Reserved = 0
 		}
 		parts = append(parts, part)
@@ -134,9 +134,6 @@ func (g *allocation) adjustQuota(a serverQuota, server string, load ServerLoad) 
 	}
 
 	own.Claim = max(a.claimedSlots, occupied)
-	if g.isUnusedQuarterShare(own, targets[g.ownIndex]) {
-		own.Reserved = targets[g.ownIndex]
-	}
 	switch {
 	case load.Held <= a.usableSlots:
 		a.overQuotaSince = 0
@@ -148,13 +145,10 @@ func (g *allocation) adjustQuota(a serverQuota, server string, load ServerLoad) 
 	return a, own
 }
 
-// isUnusedQuarterShare reports whether a member has the given number of connection slots only because every member is guaranteed a quarter
-// of an equal share, and not because of its demand.
-//
-// A member reports such slots as Reserved for the sake of members of version 0.5. Those would otherwise count on the slots, and make no
-// room when a member needs an extra one (extraSlotGrant). This version ignores that reservation.
-func (g *allocation) isUnusedQuarterShare(part ServerClaim, slots int) bool {
-	return part.Demand < slots && slots <= g.quarterShare+part.ListenDemand
+// reservesUnusedQuarterShare reports whether a member has reserved connection slots only because every member is guaranteed a quarter of an
+// equal share, and not because of its demand. Version 0.7 does that. Such slots must stay available for an extraSlotGrant.
+func (g *allocation) reservesUnusedQuarterShare(part ServerClaim) bool {
+	return part.Demand < part.Reserved && part.Reserved <= g.quarterShare+part.ListenDemand
 }
 
 // targetShares returns how many connection slots each member of the group should have, given each member's demand and reservation in parts.

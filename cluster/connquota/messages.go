@@ -17,11 +17,9 @@ type ProcessTime = time.Duration
 type ServerClaim struct {
 	Demand, Claim int
 	ListenDemand  int // the part of Demand that is for LISTEN
-	// Reserved is how many slots the other members must leave to this member, whatever their own demand. It is 0 except in three cases, and
-	// version 0.5 honours all three:
+	// Reserved is how many slots the other members must leave to this member, whatever their own demand. It is 0 except in two cases:
 	//
 	//   - The member has an extra slot. Reserved is the totalSlots of the grant.
-	//   - The member does not use its quarter share. Reserved is its target.
 	//   - Clients have kept the member above its share for overQuotaGrace. Reserved is the number of its connections.
 	Reserved int
 }

@@ -19,21 +19,18 @@ const (
 	version   = 1
 	ageLength = 4
 
-	shardLength   = 16
-	keyLength     = shardLength + 16 + 2 + 16
-	seenLength    = keyLength + 8 + 1 + 1 + 1 + 8 + 4 + 8 + 4 + 8 + 8
-	seatLength    = 8             // behind an Observed, from members that know of seats
-	idleLength    = 1             // behind that, from members whose shards rest
-	opinionLength = 2             // after that, from members that hold writes for a contested promotion
-	forkLength    = 8 + 4 + 8 + 1 // after that, from members that remember forked servers
-	claimLength   = keyLength + 8 + 8 + 8 + 4
-	startLength   = 8 // behind a Claimed, from members that tell the server's start
+	shardLength = 16
+	keyLength   = shardLength + 16 + 2 + 16
+	// opinionLength covers Seat, Idle and Opinion.
+	opinionLength = 8 + 1 + 2 + 8 + 4 + 8 + 1
+	seenLength    = keyLength + 8 + 1 + 1 + 1 + 8 + 4 + 8 + 4 + 8 + 8 + opinionLength
+	claimLength   = keyLength + 8 + 8 + 8 + 4 + 8
 	noticeLength  = keyLength + 8 + 8 + 1
 	forgetLength  = shardLength + 8
 	orderLength   = forgetLength + 16
 
 	// MaxRecordLength is the length of the longest encoded record, age and header included.
-	MaxRecordLength = 2 + ageLength + seenLength + seatLength + idleLength + opinionLength + forkLength
+	MaxRecordLength = 2 + ageLength + seenLength
 )
 
 // Limits of what is believed. Nothing honest comes near them.
@@ -63,14 +60,7 @@ func Append(b []byte, now time.Time, r Record) []byte {
 
 // Length is how many bytes Append appends.
 func Length(k Kind) int {
-	n := 2 + ageLength + bodyLength(k)
-	switch k {
-	case Observed:
-		n += seatLength + idleLength + opinionLength + forkLength
-	case Claimed:
-		n += startLength
-	}
-	return n
+	return 2 + ageLength + bodyLength(k)
 }
 
 // bodyLength is the least length of a body.
@@ -163,11 +153,13 @@ func appendFork(b []byte, f role.DivergedWALRecord) []byte {
 	return append(b, 0)
 }
 
-// CopyOf reports whether r is the value own as another member passes it on. A member of an older version drops the fields that it
-// does not know, so those behind a body's least length may be zero.
+// CopyOf reports whether r is the value own as another member passes it on. A member that has kept a claim in its state file passes it on
+// without the start time.
 func (r Record) CopyOf(own Record) bool {
-	got, want, least := encodeBody(nil, r), encodeBody(nil, own), bodyLength(own.Kind)
-	return r.Key == own.Key && bytes.HasPrefix(want, got[:max(least, len(bytes.TrimRight(got, "\x00")))])
+	if r.Started.IsZero() {
+		own.Started = time.Time{}
+	}
+	return r.Key == own.Key && bytes.Equal(encodeBody(nil, r), encodeBody(nil, own))
 }
 
 // Decode reads a message and calls take for each record that makes sense. skipped is how many did not, a message cut off
@@ -253,9 +245,7 @@ func decodeBody(kind Kind, b []byte, now time.Time, age uint32) (Record, error) 
 	r.Observer, r.Seq = Boot(in.take(16)), in.u64()
 	if kind == Claimed {
 		r.Floor = role.Floor{SystemID: in.u64(), Generation: in.u64(), Timeline: in.u32()}
-		if len(in.b) >= startLength {
-			r.Started = in.start()
-		}
+		r.Started = in.start()
 		return r, check(r)
 	}
 	if kind == Noticed {
@@ -269,16 +259,10 @@ func decodeBody(kind Kind, b []byte, now time.Time, age uint32) (Record, error) 
 	o.Lag, o.LagBytes = time.Duration(in.u32())*time.Millisecond, in.u64()
 	o.Started = in.start()
 	r.Observation = o
-	if len(in.b) >= seatLength {
-		r.Seat = in.u64()
-		r.Idle = len(in.b) >= idleLength && in.u8() == 1
-	}
-	if len(in.b) >= opinionLength {
-		r.Opinion = role.SendingMemberConclusions{Objection: role.WriteRefusalReason(in.u8()), Confidence: role.ClusterChoiceConfidence(in.u8())}
-	}
-	if len(in.b) >= forkLength {
-		r.Opinion.Fork = role.DivergedWALRecord{LSN: in.u64(), Timeline: in.u32(), StartedMicros: int64(in.u64()), MayStillWrite: in.u8() == 1}
-	}
+	r.Seat = in.u64()
+	r.Idle = in.u8() == 1
+	r.Opinion = role.SendingMemberConclusions{Objection: role.WriteRefusalReason(in.u8()), Confidence: role.ClusterChoiceConfidence(in.u8())}
+	r.Opinion.Fork = role.DivergedWALRecord{LSN: in.u64(), Timeline: in.u32(), StartedMicros: int64(in.u64()), MayStillWrite: in.u8() == 1}
 	if flags&^knownFlags != 0 {
 		return r, errors.New("flags that are not known")
 	}

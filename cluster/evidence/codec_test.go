@@ -36,13 +36,8 @@ func TestEncodingIsFixedWidthAndExact(t *testing.T) {
 	longer := Append(nil, epoch, r)
 	longer[1] += 2
 	b = append(append(b, longer...), 8, 9)
-	// An earlier version's Observed has no seat, and is never idle.
-	earlier := Append(nil, epoch.Add(time.Second), r)
-	earlier = earlier[:2+ageLength+seenLength]
-	earlier[1] = ageLength + seenLength
-	b = append(b, earlier...)
 	var got []Record
-	if skipped := Decode(b, epoch.Add(time.Second), func(r Record) { got = append(got, r) }); skipped != 1 || len(got) != 3 || got[0] != r || got[2].Seat != 0 || got[2].Idle || got[2].Observation != r.Observation {
+	if skipped := Decode(b, epoch.Add(time.Second), func(r Record) { got = append(got, r) }); skipped != 1 || len(got) != 2 || got[0] != r {
 		t.Errorf("%d skipped, %v", skipped, got)
 	}
 }
@@ -102,19 +97,14 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-// A member of an older version passes a record on without the fields behind its least length. That is no forgery, and any other change is.
+// A member passes a stored claim on without its start time. That is no forgery, and any other change is.
 func TestCopyOf(t *testing.T) {
-	now := time.Now()
-	seen, _ := NewObserved(ShardOf("main"), Boot{1}, 5, role.Observation{Host: "10.0.0.1:5432", Verdict: role.Writable, SystemID: 7, Timeline: 2, Asked: now}, 0x0900)
-	claim, _ := NewClaimed(ShardOf("main"), Boot{1}, 6, "10.0.0.1:5432", role.Floor{SystemID: 7, Timeline: 2}, now)
-	seen.Idle, claim.Started = true, time.UnixMicro(77)
-	for _, own := range []Record{seen, claim} {
-		older, err := decodeBody(own.Kind, encodeBody(nil, own)[:bodyLength(own.Kind)], now, 0)
-		later, other := older, older
-		later.Seq++
-		other.Seat, other.Started = 3, time.UnixMicro(78)
-		if err != nil || !own.CopyOf(own) || !older.CopyOf(own) || own.CopyOf(older) || later.CopyOf(own) || other.CopyOf(own) {
-			t.Errorf("%s: %v", own, err)
-		}
+	stored, _ := NewClaimed(ShardOf("main"), Boot{1}, 6, "10.0.0.1:5432", role.Floor{SystemID: 7, Timeline: 2}, time.Now())
+	own, later, other := stored, stored, stored
+	own.Started = time.UnixMicro(77)
+	later.Seq++
+	other.Started = time.UnixMicro(78)
+	if !own.CopyOf(own) || !stored.CopyOf(own) || own.CopyOf(stored) || later.CopyOf(own) || other.CopyOf(own) {
+		t.Error(own)
 	}
 }

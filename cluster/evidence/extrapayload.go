@@ -7,8 +7,7 @@ import (
 )
 
 // extraPayloadPrefix begins each record of an extra payload. An extra payload carries bytes other than evidence inside a message of
-// records. Versions up to 0.4.0 report a record of an unknown kind as a problem, but they skip the trailing fields of a known kind. So each
-// piece of the payload trails a Generation record that has no effect: generation 0 of no shard.
+// records. Each piece of the payload trails a Generation record that has no effect: generation 0 of no shard.
 var extraPayloadPrefix [ageLength + forgetLength]byte
 
 // AppendExtraPayload appends arbitrary bytes to a message of records, for ExtractExtraPayload to read. A message has at most one extra

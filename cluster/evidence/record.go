@@ -138,14 +138,13 @@ type Record struct {
 	// Seat of an Observed is not 0 if the observer has the host as the shard's primary: see Seat.
 	Seat uint64
 	// Idle of an Observed: no client uses the shard at the observer, and it can ask every host itself before one does. So it has no need
-	// of the other members' quick probes. Members of older versions never say so.
+	// of the other members' quick probes.
 	Idle bool
-	// Opinion of an Observed is what the observer has concluded besides. Members of older versions say nothing.
+	// Opinion of an Observed is what the observer has concluded besides.
 	Opinion role.SendingMemberConclusions
 	// Floor of a Claimed. Of a Generation and an Ordered, only Floor.Generation means something.
 	Floor role.Floor
-	// Started of a Claimed is when the server started, by its own clock; zero if unknown. Members of older versions, which
-	// drop a claim when its host contradicts it, tell a second promotion by it.
+	// Started of a Claimed is when the server started, by its own clock; zero if unknown.
 	Started time.Time
 	Order   Order  // of an Ordered
 	Notice  Notice // of a Noticed

@@ -52,16 +52,3 @@ func TestSearch(t *testing.T) {
 		}
 	}
 }
-
-func TestOlderMemberLosesNoMarking(t *testing.T) {
-	r := NewRoster(now, self)
-	r.RecordAlive(now, other, "b", addr, UsesLivenessLocks)
-	r.Merge(now, Snapshot{Entries: []Entry{{Boot: other, UpdatedAt: now.Add(time.Second)}}})
-	if e, _ := r.Get(other); e.LockUse != UsesLivenessLocks {
-		t.Errorf("after a later contact: %+v", e)
-	}
-	r.Merge(now, Snapshot{Entries: []Entry{{Boot: other, UpdatedAt: now, PresenceChanges: 1}}})
-	if e, _ := r.Get(other); e.LockUse == UsesLivenessLocks {
-		t.Errorf("after its DISMISS: %+v", e)
-	}
-}

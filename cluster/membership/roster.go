@@ -56,12 +56,12 @@ type Entry struct {
 type LivenessLockUse uint8
 
 const (
-	// LockUseUnknown is the value of an entry that was relayed by a member of version 0.5, which drops the field.
+	// LockUseUnknown is the value of an entry from a state file of version 0.5, which lacks the field.
 	LockUseUnknown LivenessLockUse = iota
 	// UsesLivenessLocks means that the run holds its liveness lock on all its servers. If such a run has left, it is presumed dead because
 	// its lock disappeared.
 	UsesLivenessLocks
-	// NoLivenessLocks means that the run is an older release, could not take its lock, or has left without being presumed dead.
+	// NoLivenessLocks means that the run could not take its lock, or has left without being presumed dead.
 	NoLivenessLocks
 )
 
@@ -197,14 +197,10 @@ func (r *Roster) Merge(now time.Time, other Snapshot) (isCorrected bool) {
 	return isCorrected
 }
 
-// newerEntry returns the newer of two entries for one process. It restores a LockUse that was lost when a member of an older version
-// relayed the entry.
+// newerEntry returns the newer of two entries for one process.
 func newerEntry(a, b Entry) Entry {
 	if cmp.Or(cmp.Compare(b.PresenceChanges, a.PresenceChanges), b.UpdatedAt.Compare(a.UpdatedAt)) > 0 {
-		a, b = b, a
-	}
-	if a.PresenceChanges == b.PresenceChanges {
-		a.LockUse = cmp.Or(a.LockUse, b.LockUse)
+		return b
 	}
 	return a
 }

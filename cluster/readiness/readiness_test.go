@@ -13,7 +13,7 @@ func offer(text string) ServiceOffer {
 	for part := range strings.SplitSeq(text, "/") {
 		rows = append(rows, strings.Split(part, ""))
 	}
-	return DecodeServiceOffer(rows)
+	return DecodeServiceOffer(append(rows, nil, nil))
 }
 
 func TestDecide(t *testing.T) {

@@ -8,7 +8,7 @@ type ServiceOffer struct {
 	Standbys  []string // the shards of which it has a standby for reads
 	Closed    []string // the databases that it has paused or disabled
 
-	// The remaining fields let another member judge this member's readiness. Versions up to 0.6 do not send them.
+	// The remaining fields let another member judge this member's readiness.
 
 	Lost []string // as in the member's latest RedirectDecision
 	// IsUnfit is set if the member is stopping, or if one of its event loops gives no sign of life.
@@ -45,13 +45,8 @@ func (o ServiceOffer) EncodeRows() [][]string {
 // DecodeServiceOffer reads the rows that EncodeRows wrote. It ignores further rows, which a later version may add. An answer with too few
 // rows offers nothing.
 func DecodeServiceOffer(rows [][]string) ServiceOffer {
-	if len(rows) < 3 {
+	if len(rows) < 5 {
 		return ServiceOffer{}
 	}
-	o := ServiceOffer{Primaries: rows[0], Standbys: rows[1], Closed: rows[2]}
-	if len(rows) >= 5 {
-		o.Lost = rows[3]
-		o.IsUnfit = slices.Contains(rows[4], unfitFlag)
-	}
-	return o
+	return ServiceOffer{Primaries: rows[0], Standbys: rows[1], Closed: rows[2], Lost: rows[3], IsUnfit: slices.Contains(rows[4], unfitFlag)}
 }

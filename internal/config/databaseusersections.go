@@ -52,13 +52,13 @@ type Database struct {
 	// Overrides reads_wait for this database.
 	ReadsWait Optional[time.Duration] `key:"reads_wait" example:"50ms" min:"1ms" max:"1m" reload:"yes" compare:"none"`
 	// Overrides default_pool_size for this database.
-	PoolSize Optional[int] `key:"pool_size" example:"50" min:"1" max:"100000" unit:"connections" reload:"yes" compare:"local"`
+	PoolSize Optional[int] `key:"pool_size" example:"50" min:"1" max:"100000" unit:"connections" reload:"yes" compare:"none"`
 	// Overrides min_pool_size for this database.
 	MinPoolSize Optional[int] `key:"min_pool_size" example:"5" min:"0" max:"100000" unit:"connections" reload:"yes" compare:"none"`
 	// Overrides max_db_connections for this database. 0 is no limit.
-	MaxDBConnections Optional[int] `key:"max_db_connections" example:"80" min:"0" max:"100000" unit:"connections" reload:"yes" compare:"local"`
+	MaxDBConnections Optional[int] `key:"max_db_connections" example:"80" min:"0" max:"100000" unit:"connections" reload:"yes" compare:"none"`
 	// Overrides max_db_client_connections for this database. 0 is no limit.
-	MaxDBClientConnections Optional[int] `key:"max_db_client_connections" example:"400" min:"0" max:"1000000" unit:"connections" reload:"yes" compare:"local"`
+	MaxDBClientConnections Optional[int] `key:"max_db_client_connections" example:"400" min:"0" max:"1000000" unit:"connections" reload:"yes" compare:"none"`
 	// Overrides query_wait_timeout for this database.
 	QueryWaitTimeout Optional[time.Duration] `key:"query_wait_timeout" example:"30s" min:"0s" max:"8760h" reload:"yes" compare:"behaviour"`
 	// Overrides failover_enabled for this database.

@@ -19,9 +19,6 @@ const (
 	CompareBehaviour    FleetMismatchKind = "behaviour" // Clients are treated differently.
 	ComparePresence     FleetMismatchKind = "presence"  // Like CompareBehaviour, but members send only whether the setting is empty.
 	CompareNone         FleetMismatchKind = "none"      // The setting may differ on purpose, or is secret. It is not sent.
-	// CompareLegacyOnly marks a setting that may differ on purpose, but is still sent because version 0.5 reads it. Do not use it for any
-	// further setting: a member that runs a released version would report differences in that setting.
-	CompareLegacyOnly FleetMismatchKind = "local"
 )
 
 var comparedSections = map[string][]setting{
@@ -44,8 +41,7 @@ func FleetMismatchKindOf(section, key string) FleetMismatchKind {
 // is set. c.Fleet must not be nil.
 //
 // There can be thousands of users, so a user's unset settings are omitted. A key without a user name, such as "users..pool_mode", tells the
-// other members that this version sends the setting whenever it is set. A database's unset settings are included, because version 0.5 needs
-// them.
+// other members that this version sends the setting whenever it is set.
 func (c *Config) FleetComparedSettings() map[string]string {
 	all := map[string]string{
 		"shards":    strings.Join(slices.Sorted(maps.Keys(c.Shards)), "\n"),
@@ -83,7 +79,6 @@ func (c *Config) FleetComparedSettings() map[string]string {
 		add("databases."+name, db, databaseSettings)
 		all["databases."+name+".dbname"] = cmp.Or(db.DBName, name)
 		all["databases."+name+".pin"] = string(cmp.Or(db.Pin, PinAllow))
-		all["databases."+name+".pool_size"] = formatValue(db.PoolSize.Or(c.Fencepost.DefaultPoolSize))
 	}
 	for name, user := range c.Users {
 		add("users."+name, user, userSettings)

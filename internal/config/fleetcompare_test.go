@@ -31,7 +31,7 @@ func TestOverrideMustAgreeIfItsSettingMust(t *testing.T) {
 func TestEverySettingStatesWhetherItIsCompared(t *testing.T) {
 	for section, settings := range comparedSections {
 		for _, s := range settings {
-			if !slices.Contains([]FleetMismatchKind{CompareWriteRouting, CompareBehaviour, ComparePresence, CompareLegacyOnly, CompareNone}, s.compare) {
+			if !slices.Contains([]FleetMismatchKind{CompareWriteRouting, CompareBehaviour, ComparePresence, CompareNone}, s.compare) {
 				t.Errorf("%s in %s has the tag compare:%q; choose one of the values in fleetcompare.go", s.key, section, s.compare)
 			}
 		}

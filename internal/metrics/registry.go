@@ -57,4 +57,4 @@ func Handler(g prometheus.Gatherer, withheld func(r *http.Request, family string
 
 // OmittedFromOpenMetrics lists the gauges whose names would clash with a counter's in OpenMetrics, which drops the suffix _total from a
 // counter's name. Strict parsers would refuse a scrape that had both.
-var OmittedFromOpenMetrics = []string{"go_memstats_alloc_bytes", Prefix + "pool_cancels"}
+var OmittedFromOpenMetrics = []string{"go_memstats_alloc_bytes"}

@@ -31,7 +31,7 @@ func SignalAmbiguous(id uint32) *Error {
 func SignalUnconfirmed(id uint32) *Error {
 	return &Error{Severity: SeverityError, Code: ObjectNotInPrerequisite,
 		Message: "could not confirm that the client was cancelled or terminated",
-		Detail:  fmt.Sprintf("The process ID is %d. Its Fencepost process or its server did not answer, or that process is of an older version.", id),
+		Detail:  fmt.Sprintf("The process ID is %d. Its Fencepost process or its server did not answer.", id),
 		Hint:    "Its statement may still run and commit. Use the driver's cancel function, or check pg_stat_activity."}
 }
 

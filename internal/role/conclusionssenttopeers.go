@@ -1,7 +1,7 @@
 package role
 
 // SendingMemberConclusions accompanies each observation of a host that a fleet member sends to the other members. It holds the conclusions that the
-// sender has drawn from its own history, which the receivers may lack. Members of older versions send the zero value.
+// sender has drawn from its own history, which the receivers may lack.
 type SendingMemberConclusions struct {
 	Objection  WriteRefusalReason      // why the sender keeps writes from the observed host, if it does
 	Confidence ClusterChoiceConfidence // how certain the sender is that it serves the right cluster

@@ -30,8 +30,7 @@ type loginAttempt struct {
 	fallbackDatabases  []string      // databases to try if the target's is refused
 	hasRoleAny         bool          // the host has the role any, and need not report its role
 	isConsoleUserGuess bool          // a console user, tried for lack of another; the server need not know it
-	// isOptional makes a failure a warning or a note instead of an error. Released versions did not try this login, and the command's exit
-	// status must stay the same.
+	// isOptional makes a failure a warning or a note instead of an error. Fencepost can serve without this login.
 	isOptional bool
 	// mayBeUnused is set if clients may never ask for this user in this database.
 	mayBeUnused bool

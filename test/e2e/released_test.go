@@ -2,9 +2,7 @@ package e2e
 
 import "testing"
 
-// This package runs before its subfolders. Their tests then find the releases in the cache, and have no compiler beside them.
+// This package runs before its subfolders. Their tests then find the release in the cache, and have no compiler beside them.
 func TestReleasesBuild(t *testing.T) {
-	for _, release := range Releases {
-		ReleasedProgram(t, release)
-	}
+	ReleasedProgram(t)
 }

@@ -27,7 +27,7 @@ var riskByDifferingSetting = map[string]string{
 // findSettingDifferences adds a single finding for all settings in which members differ, since the differences usually have one cause. The
 // headline names the most dangerous difference.
 func findSettingDifferences(c *ruleRun) {
-	differences := slices.DeleteFunc(slices.Clone(c.Fleet.Differences), func(d configdrift.Difference) bool { return configdrift.MayDifferPerMember(d.Key) })
+	differences := slices.Clone(c.Fleet.Differences)
 	if len(differences) == 0 {
 		return
 	}
@@ -122,6 +122,20 @@ func findFleetNameMismatch(c *ruleRun) {
 		f.addStep("If it belongs to another fleet, correct join instead.")
 	}
 	c.addFleetSplitDetails(f, cluster.CauseFleetNameMismatch)
+}
+
+// findTooOldMembers names the members whose version is too old. The finding is sent to the fleet, so that those members show it too.
+func findTooOldMembers(c *ruleRun) {
+	names := membersWhere(c.Fleet, func(m *cluster.MemberRow) bool { return m.IsTooOld })
+	if names == nil {
+		return
+	}
+	f := c.addFinding(UrgencyFailoverAtRisk, SectionFleet, "", "The version of Fencepost on "+listNames(names)+" is too old for this fleet")
+	f.mergeKey = outsiderKeyPrefix + "version"
+	f.affectedNames = names
+	f.addFact("The newest members work only beside version %s or later. An older member counts as missing, so it blocks SWITCHOVER and PAUSE FLEET, "+
+		"and it may miss a failover. It is running and may be serving clients, so do not DISMISS it.", cluster.OldestPeerVersion)
+	f.addStep("Upgrade Fencepost on %s, or stop it there.", listNames(names))
 }
 
 func findDuplicateMemberIDs(c *ruleRun) {

@@ -32,6 +32,7 @@ type causeSymptomLink struct {
 // one decides which cause quotes it.
 var causeSymptomLinks = []causeSymptomLink{
 	{ruleNames{"other key", "other fleet name"}, missingMemberRules, coversSameNames, true},
+	{ruleNames{"too old"}, missingMemberRules, coversSameNames, false},
 	{ruleNames{"unsteady member"}, ruleNames{"missing members"}, coversSameNames, false},
 	{ruleNames{"start"}, ruleNames{"old DNS answer"}, matchesAlways, false},
 	{ruleNames{"start", "old DNS answer"}, missingMemberRules, matchesAlways, false},

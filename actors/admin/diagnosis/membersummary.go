@@ -3,7 +3,6 @@ package diagnosis
 import (
 	"cmp"
 	"encoding/json"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -22,7 +21,7 @@ type MemberSummary struct {
 	// LeftOut counts the findings that did not fit into the encoded summary.
 	LeftOut int
 	Console introspect.ConsoleAddress
-	// NamesConsoles is false for version 0.5, whose findings lack ConsoleAt.
+	// NamesConsoles is always true. Version 0.7 ignores ConsoleAt without it.
 	NamesConsoles bool
 }
 
@@ -204,14 +203,14 @@ func (f *Finding) isSameProblem(other *Finding) bool {
 	return f.Shard == other.Shard && f.mergeKey == other.mergeKey
 }
 
-// readOtherMemberReports returns a report for each other member that is alive and shares its findings.
+// readOtherMemberReports returns a report for each other member that is alive.
 func readOtherMemberReports(s *introspect.Snapshot) (others []memberReport) {
 	if s.Fleet == nil {
 		return nil
 	}
 	for i := range s.Fleet.Members {
 		row := &s.Fleet.Members[i]
-		if !row.Self && row.State == cluster.Alive && row.SharesFindings {
+		if !row.Self && row.State == cluster.Alive {
 			others = append(others, readMemberReport(row))
 		}
 	}
@@ -229,23 +228,9 @@ func readMemberReport(row *cluster.MemberRow) memberReport {
 	m.console = summary.Console
 	for _, t := range summary.Findings {
 		t = t.truncated()
-		if !summary.NamesConsoles {
-			t.ConsoleAt = consoleMemberInLegacySteps(t.Steps)
-		}
 		m.found = append(m.found, &Finding{mergeKey: t.Kind, Shard: t.Shard, Urgency: t.Urgency, Subject: t.Subject,
 			Headline: t.Headline, Facts: t.Facts, Steps: t.Steps, affectedClients: t.Clients, localCause: t.LocalCause,
 			lockQueueHead: t.QueueHead, soleLockWaiter: t.SoleWaiter, consoleMember: t.ConsoleAt})
 	}
 	return m
-}
-
-var legacyConsolePattern = regexp.MustCompile(`console of member (\S+?)[.,]?(?: |$)`)
-
-// consoleMemberInLegacySteps returns the member whose console is named in the steps of a finding from version 0.5, or "". Matching the text
-// is safe, because the wording of that release can no longer change.
-func consoleMemberInLegacySteps(steps []string) string {
-	if match := legacyConsolePattern.FindStringSubmatch(strings.Join(steps, " ")); match != nil {
-		return match[1]
-	}
-	return ""
 }

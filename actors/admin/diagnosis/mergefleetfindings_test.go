@@ -20,7 +20,7 @@ import (
 func fleetSeenBy(self, size int, sent map[int]MemberSummary) *introspect.Snapshot {
 	d := &cluster.Description{Alive: size}
 	for i := 1; i <= size; i++ {
-		row := cluster.MemberRow{Member: fmt.Sprintf("m%02d", i), Self: i == self, SharesFindings: true, Version: "1"}
+		row := cluster.MemberRow{Member: fmt.Sprintf("m%02d", i), Self: i == self, Version: "1"}
 		if summary, ok := sent[i]; ok && !row.Self {
 			row.Summary = string(summary.Encode())
 		}
@@ -95,10 +95,9 @@ func TestRoutineIsOnlyANotice(t *testing.T) {
 	t.Parallel()
 	s := fleetSeenBy(1, 3, nil)
 	s.Fleet.Members[1].Draining = true
-	s.Fleet.Members[2].SharesFindings = false
 	values := []configdrift.ValueGroup{{Text: "hold", Members: []string{"m01", "m03"}}, {Text: "follow", Members: []string{"m02"}}}
-	s.Fleet.Differences = []configdrift.Difference{{Key: "fencepost.reads", Values: values, Since: s.At}, {Key: "fencepost.max_client_conn", Values: values}}
-	has(t, headlinesOf(s), "A shutdown is under way on m02", "does not cover the older version on m03", "settings differ", "!warning", "!critical")
+	s.Fleet.Differences = []configdrift.Difference{{Key: "fencepost.reads", Values: values, Since: s.At}}
+	has(t, headlinesOf(s), "A shutdown is under way on m02", "settings differ", "!warning", "!critical")
 	s.At = s.At.Add(configdrift.RolloutGrace)
 	has(t, headlinesOf(s), "warning: The members' settings differ: reads")
 	s.Fleet.Differences = append(s.Fleet.Differences, configdrift.Difference{Key: "shards.main.on_promotion", Values: values, Since: s.At})
@@ -121,12 +120,23 @@ func TestNoPromotionWhileAnotherMemberReachesThePrimary(t *testing.T) {
 
 func TestTheConsoleIsThatOfTheFirstStep(t *testing.T) {
 	t.Parallel()
-	older := MemberSummary{Findings: []FindingSentToFleet{{Steps: []string{"Run KILL_CLIENT 3; on the console of member m02. That releases its locks."}}}}
-	newer := MemberSummary{NamesConsoles: true, Findings: []FindingSentToFleet{{Steps: []string{"Any words about the console of member m03."}, ConsoleAt: "m02"}}}
-	for _, blocked := range []MemberSummary{older, newer} {
-		for self := 1; self <= 2; self++ {
-			has(t, fmt.Sprint(Diagnose(fleetSeenBy(self, 3, map[int]MemberSummary{3: blocked})).Consoles), "member m02", "!m03")
+	blocked := MemberSummary{Findings: []FindingSentToFleet{{Steps: []string{"Any words about the console of member m03."}, ConsoleAt: "m02"}}}
+	for self := 1; self <= 2; self++ {
+		has(t, fmt.Sprint(Diagnose(fleetSeenBy(self, 3, map[int]MemberSummary{3: blocked})).Consoles), "member m02", "!m03")
+	}
+}
+
+func TestTooOldMembersAreNamedAndTold(t *testing.T) {
+	t.Parallel()
+	for alive, names := range map[int]string{2: "m03", 1: "m02"} {
+		s := fleetSeenBy(1, 3, nil)
+		s.Fleet.Alive = alive
+		for i := alive; i < 3; i++ {
+			s.Fleet.Members[i].State = cluster.Dead
+			s.Fleet.Members[i].IsTooOld = true
 		}
+		has(t, headlinesOf(s), "warning: The version of Fencepost on "+names, "is too old", "!no answer", "!cut off")
+		has(t, string(SummarizeForFleet(s).Encode()), "is too old for this fleet", "0.7.0", `"NamesConsoles":true`)
 	}
 }
 

@@ -69,18 +69,6 @@ func findStoppedMembers(c *ruleRun) {
 	f.addFact("Unless that is part of a restart, start them again, or lower fleet_size.")
 }
 
-// findOlderVersions adds a notice that names the members whose version does not share findings, so that their health is unknown. It skips a
-// member that is still joining, which has no version yet.
-func findOlderVersions(c *ruleRun) {
-	older := membersWhere(c.Fleet, func(m *cluster.MemberRow) bool {
-		return isOtherServingMember(*m) && !m.SharesFindings && m.Version != ""
-	})
-	if older != nil {
-		f := c.found.addNotice("This diagnosis does not cover the older version on " + listNames(older))
-		f.addFact("That version does not share its findings. Run fencepost explain there to see how it is.")
-	}
-}
-
 // switchoverGracePeriod is how long clients may wait for a switchover before it counts as an outage. It is also how long a standby may take
 // to follow the new primary before that counts as a problem.
 const switchoverGracePeriod = 10 * time.Second

@@ -17,31 +17,14 @@ import (
 // This file finds out which clients PAUSE and SWITCHOVER still have to wait for, and asks their sessions to release their server
 // connections where possible.
 
-// forceVerb is an operation that does nothing. It is sent to the fleet's members to find out whether they support WITH FORCE: a member that
-// does not refuses it. It is also the optional last argument of pauseWritesVerb.
+// forceVerb is the optional last argument of pauseWritesVerb. It is also an operation that does nothing, because version 0.7 refuses WITH
+// FORCE unless every member accepts that operation.
 const forceVerb = "FORCE"
 
 const forceHint = "Add WITH FORCE to end the sessions of pinned clients with 57P01 between their transactions."
 
 // maxClientsInError bounds the clients that one member names in an error.
 const maxClientsInError = 10
-
-// CheckFleetSupportsForce fails if a member answers that it does not support WITH FORCE. Without this check, some members would end
-// sessions for a command that cannot succeed.
-func (x *Command) CheckFleetSupportsForce() error {
-	answers, err := x.runOnAllMembers(ask.MemberTimeout, forceVerb)
-	var tooOld []string
-	for _, a := range answers {
-		if a.Err == ErrUnknownOperation.Message {
-			tooOld = append(tooOld, a.Member)
-		}
-	}
-	if tooOld == nil {
-		return err
-	}
-	return pgerr.ConsoleError("these members are too old for WITH FORCE: " + strings.Join(tooOld, ", ")).WithDetail("Nothing was changed.").
-		WithHint("Upgrade them. Or leave the option out, and end the pinned clients with KILL_CLIENT while the command waits.")
-}
 
 // backendsByID are server connections, by their IDs.
 type backendsByID map[uint64]lane.BackendRow

@@ -12,7 +12,7 @@ import (
 )
 
 // This file makes the process obey the fleet orders in its fleetorders.Store. Each member records an order in the store when it carries the
-// order out, so it does not matter which version of Fencepost gave the command.
+// order out.
 
 // enforceFleetOrders applies the fleet orders that are in force. It is called when the orders or the set of shards may have changed. It
 // does not block.

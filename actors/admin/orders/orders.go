@@ -62,7 +62,7 @@ func New(ops Process, log zerolog.Logger, statement RunStatement) *Orders {
 	return o
 }
 
-// ErrUnknownOperation is the answer to an operation that only a later release knows. Its text must be the same in all releases.
+// ErrUnknownOperation is the answer to an operation that only a later release knows.
 var ErrUnknownOperation = pgerr.ConsoleError("this version of Fencepost does not know that operation")
 
 // HandleMemberRequest performs, in this process, an operation that a member has sent to all members. The parameter from is that member's

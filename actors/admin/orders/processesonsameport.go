@@ -10,10 +10,9 @@ import (
 // PeerProcess is another Fencepost process on the same port: either a predecessor that still serves its clients after a restart, or a
 // successor.
 type PeerProcess struct {
-	PID             int    // 0: not known
-	Member          bool   // it is a member of a fleet
-	TakesPeerOrders bool   // it is in no fleet, and its version takes orders from the processes on its port
-	RefusalReason   string // why it did not accept the request; "" if it did
+	PID           int    // 0: not known
+	Member        bool   // it is a member of a fleet
+	RefusalReason string // why it did not accept the request; "" if it did
 }
 
 func (o PeerProcess) String() string {
@@ -30,7 +29,7 @@ func (x *Command) checkPauseReachesPeers(isForAll bool) *pgerr.Error {
 	for _, o := range x.ops.ContactPeerProcesses(x.ctx, "", nil) {
 		isReached := o.Member
 		if x.ops.Fleet() == nil {
-			isReached = o.TakesPeerOrders && isForAll
+			isReached = isForAll && !o.Member && o.RefusalReason == ""
 		}
 		if !isReached {
 			names = append(names, o.String())

@@ -80,6 +80,9 @@ func (r *roster) checkNoneMissing(without []string) error {
 	if r == nil {
 		return nil
 	}
+	if err := r.checkNoneTooOld(); err != nil {
+		return err
+	}
 	unnamed := slices.DeleteFunc(slices.Clone(r.missing), func(name string) bool { return slices.Contains(without, name) })
 	namesOfUnknown := slices.DeleteFunc(slices.Clone(without), r.knowsMember)
 	if len(unnamed) == 0 && len(namesOfUnknown) >= r.unnamedMissing {
@@ -93,6 +96,21 @@ func (r *roster) checkNoneMissing(without []string) error {
 	return pgerr.ConsoleError(why + "; unreachable: " + strings.Join(unnamed, ", ")).
 		WithDetail(r.explainDuplicateNames(unnamed)).
 		WithHint(`An unreachable member may still be writing. If it is stopped, run DISMISS "member", or add WITHOUT "member" to this command.`)
+}
+
+// checkNoneTooOld returns an error if a member runs a version that is too old. WITHOUT does not excuse it, because it is known to be running.
+func (r *roster) checkNoneTooOld() error {
+	for _, m := range r.dead {
+		if m.IsTooOld {
+			return tooOldError(m)
+		}
+	}
+	return nil
+}
+
+func tooOldError(m cluster.MemberRow) error {
+	return pgerr.ConsoleError(fmt.Sprintf("member %s runs version %s, which is too old for this fleet", m.Member, m.Version)).
+		WithHint("It may still be writing. Upgrade it or stop it.")
 }
 
 // explainDuplicateNames returns a line for each of the named missing members that shares its name with a live member.
@@ -116,6 +134,9 @@ func (x *Command) DismissMember(name string) error {
 	case r == nil:
 		return errNoFleet
 	case slices.Contains(r.missing, name):
+		if at := slices.IndexFunc(r.dead, func(m cluster.MemberRow) bool { return m.Member == name && m.IsTooOld }); at >= 0 {
+			return tooOldError(r.dead[at])
+		}
 	case r.isAlive(name):
 		return pgerr.ConsoleError("member " + name + " is alive, so it cannot be dismissed")
 	case r.knowsMember(name):

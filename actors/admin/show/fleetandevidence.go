@@ -110,6 +110,8 @@ func memberProblems(d *cluster.Description, m *cluster.MemberRow) []string {
 	switch cause := d.WhyReplacementCannotJoin(m); {
 	case cause != "":
 		return []string{fmt.Sprintf("a process at its address cannot join, and may be writing: its %s in [fleet] differs", cause)}
+	case m.IsTooOld:
+		return []string{"its version is too old for this fleet, and it may be writing: upgrade it or stop it"}
 	case m.State == cluster.Dead:
 		return []string{"it is missing, and may still be writing: DISMISS it if it is stopped"}
 	case m.Self || len(m.Differs) == 0:

@@ -67,12 +67,6 @@ var poolMetrics = []poolMetric{
 		help:  "Cancel requests on their way to a server.",
 		value: func(p *introspect.PoolStatus) float64 { return float64(p.Cancelling) },
 	},
-	{
-		name:  "cancels",
-		typ:   metrics.Gauge,
-		help:  "The same as fencepost_pool_cancels_in_flight. It is left out of scrapes in the OpenMetrics format, where its name would clash with fencepost_pool_cancels_total.",
-		value: func(p *introspect.PoolStatus) float64 { return float64(p.Cancelling) },
-	},
 	{name: "size", typ: metrics.Gauge, help: "Server connections the pool may open.", value: func(p *introspect.PoolStatus) float64 {
 		if p.Spec == nil {
 			return 0

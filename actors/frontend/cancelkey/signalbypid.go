@@ -18,8 +18,7 @@ import (
 // process ID alone. That ID is not secret, so a Signal carries its sender's role. Nor is the ID certain to be unique, so a Signal with the
 // action Find precedes any other action.
 //
-// Between processes, the fields are sent in this order in the place of a cancel key. No key has the same length, so older versions drop a
-// Signal.
+// Between processes, the fields are sent in this order in the place of a cancel key. No key has the same length.
 type Signal struct {
 	Action    SignalAction
 	ProcessID uint32

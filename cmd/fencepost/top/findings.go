@@ -17,21 +17,13 @@ var styleOfSeverity = map[diagnosis.Severity]tcell.Style{
 	diagnosis.SeverityCritical: boldStyle.Foreground(color.Red).Reverse(true),
 }
 
-// fetchFindings returns the rows of SHOW FINDINGS. Version 0.4.0 rejects that command, so the fallback is the first row of SHOW
-// EXPLANATIONS, which has that version's worst finding.
+// fetchFindings returns the rows of SHOW FINDINGS.
 func (c *ConsoleClient) fetchFindings(ctx context.Context) ([]row, error) {
 	tables, err := c.queryWithReconnect(ctx, "SHOW FINDINGS")
-	switch {
-	case err == nil:
-		return tables[0], nil
-	case c.conn.IsClosed():
+	if err != nil {
 		return nil, err
 	}
-	tables, err = c.queryWithReconnect(ctx, "SHOW EXPLANATIONS")
-	if err != nil || len(tables[0]) == 0 || tables[0][0]["topic"] != "What is wrong" {
-		return nil, err
-	}
-	return []row{{"severity": string(diagnosis.SeverityWarning), "headline": tables[0][0]["text"] + " Run fencepost explain."}}, nil
+	return tables[0], nil
 }
 
 // renderWorstFinding returns the top of the screen: the headline of the worst finding and its first step, in about maxLines lines.

@@ -54,7 +54,7 @@ func TestHostsAndTargetOfALine(t *testing.T) {
 		"host=a,b target=read-write":                         "[a:5432 b:5432] auto read-write",
 		"host=a,b target=standby":                            "[a:5432 b:5432] auto standby",
 		"host=a target=read-write" + readWrite:               "[a:5432] auto read-write",
-		"host=a target=read-write":                           "[a:5432] any read-write",
+		"host=a target=read-write":                           "[a:5432] auto read-write",
 		"host=b,a":                                           "[b:5432 a:5432] any read-write",
 		"host=b,a target_session_attrs='' dbname=app port=1": "[b:1 a:1] any read-write",
 	} {
@@ -250,7 +250,7 @@ func TestAdviceOnOverlappingLines(t *testing.T) {
 		"* = host=a": "p.ini:3 *: has no target_session_attrs, so it keeps using a:5432 after a failover, even as an old primary. " +
 			"Unless that is intended, add target_session_attrs and copy host and port from p.ini:2",
 		"* = host=x,B. port=5432":                    "keeps using b:5432",
-		"* = host=a target=read-write":               "keeps using a:5432",
+		"* = host=a target=read-write state_file=t":  "lacks b:5432",
 		"ro = host=b,c target_session_attrs=standby": "p.ini:3 ro: lacks a:5432, so it cannot check its standbys' lag against that server. Copy host and port from p.ini:2",
 		"* = host=a state_file=t" + readWrite:        "p.ini:3 *: lacks b:5432, so it has no primary while that server is the primary. Copy host and port from p.ini:2",
 		"* = host=x":                                 "",

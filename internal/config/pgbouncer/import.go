@@ -220,7 +220,7 @@ func (im *importer) writeDatabases(entries []entry) error {
 		hosts, ports := strings.Split(host, ","), strings.Split(port, ",")
 		addrs := im.addresses(e, hosts, ports)
 		line := databaseLine{entry: e, servers: canonicalServers(addrs)}
-		if followsPrimary(rest, len(addrs)) {
+		if followsPrimary(rest) {
 			im.checkPorts(e, hosts, ports)
 			line.shard = im.findOrAddShard(e, addrs)
 			rest = im.writeShardAndTarget(line.shard, rest)

@@ -25,10 +25,9 @@ var targetBySessionAttrs = map[string]config.Target{
 // defaultFailoverMaxReconnect is the failover_max_reconnect that the command init writes. A line that follows the primary gets it as a default.
 const defaultFailoverMaxReconnect = "120s"
 
-// followsPrimary reports whether a line of [databases] follows the primary, which means that its hosts become a monitored shard. The key
-// "target" alone does not have this effect on a line with one host, because version 0.6.0 serves such a line without a monitor.
-func followsPrimary(pairs []entry, hostCount int) bool {
-	return hasKey(pairs, sessionAttrsKey) || hasKey(pairs, "target") && hostCount > 1
+// followsPrimary reports whether a line of [databases] follows the primary, which means that its hosts become a monitored shard.
+func followsPrimary(pairs []entry) bool {
+	return hasKey(pairs, sessionAttrsKey) || hasKey(pairs, "target")
 }
 
 // writeShardAndTarget writes the settings shard and target for a line that follows the primary. It returns the line's key=value pairs that

@@ -32,8 +32,23 @@ func delayed(t *testing.T, request func() (string, error)) func() (string, error
 
 func TestProcessesOfAnUpgradePauseTogether(t *testing.T) {
 	t.Parallel()
+	released, _ := ReleasedProgram(t)
+	for name, c := range map[string]struct{ from, to string }{"restart": {}, "upgrade": {from: released}, "rollback": {to: released}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			checkProcessesPauseTogether(t, c.from, c.to)
+		})
+	}
+}
+
+// checkProcessesPauseTogether replaces one program by another. An empty path stands for today's.
+func checkProcessesPauseTogether(t *testing.T, from, to string) {
 	_, lines := upgradable(t)
-	g := NewGroup(t, Front{Standbys: 1, Lines: lines})
+	g := StartGroup(t, Front{Standbys: 1, Lines: lines})
+	g.Settings.Program = from
+	g.Pooler = StartPooler(t, g.Settings)
+	g.Elects(g.Node, "healthy")
+	g.Settings.Program = to
 	old, c := g.Pooler.Process(), MustLogin(t, g.Transaction())
 	defer c.Terminate()
 	atOld := func() (string, error) { return c.Where(true) }

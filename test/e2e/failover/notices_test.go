@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"net/http"
@@ -66,6 +67,7 @@ func successor(g *Group, before *processes.Process, log string) (p *processes.Pr
 	g.T.Helper()
 	path, err := Program()
 	Must(g.T, err)
+	path = cmp.Or(g.Settings.Program, path)
 	itsLog = filepath.Join(g.T.TempDir(), "log")
 	p, err = processes.Start(processes.Command{Name: "successor", Argv: []string{path, "serve", "-R", "-c", g.Pooler.File}, Log: itsLog})
 	Must(g.T, err)

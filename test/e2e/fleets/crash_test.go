@@ -247,26 +247,25 @@ func TestLostMachineIsWrittenOffUntilItsMarkReturns(t *testing.T) {
 // None of these has a mark on every server, so the absence of its mark says nothing.
 func TestUnmarkedMemberStaysMissing(t *testing.T) {
 	t.Parallel()
-	released, _ := ReleasedProgram(t, Release050)
-	p := &planned{t: t, Lab: StartFleet(t, fleet.Config{Members: 6, Programs: []string{released}, Change: func(i int, s product.Settings) {
+	p := &planned{t: t, Lab: StartFleet(t, fleet.Config{Members: 5, Change: func(i int, s product.Settings) {
 		main := s["shards"]["main"].(product.Section)
 		switch i {
-		case 1:
+		case 0:
 			s["shards"]["static"] = product.Section{"hosts": []any{product.Section{"addr": main["hosts"].([]string)[0], "role": "any"}}}
-		case 2:
+		case 1:
 			main["monitor_user"] = fleet.User
 		}
 	}})}
-	unmarked, marked, last := p.Members[:4], p.Members[4], p.Members[5]
+	unmarked, marked, last := p.Members[:3], p.Members[3], p.Members[4]
 	const lock = " EXECUTE ON FUNCTION pg_try_advisory_lock_shared(int, int) "
 	Must(t, p.Servers[0].Exec(t.Context(), "REVOKE"+lock+"FROM PUBLIC", "GRANT"+lock+"TO watcher"))
-	Must(t, errors.Join(unmarked[2].Stop(), unmarked[2].Start(t.Context()), p.Whole(t.Context(), p.Servers[0])))
-	text, err := os.ReadFile(unmarked[3].File)
-	Must(t, errors.Join(err, unmarked[3].Rewrite(strings.ReplaceAll(string(text), "watcher", "nobody"))))
-	p.does(unmarked[3], "RELOAD") // Its monitors are now rejected, and no client has lent them a login.
+	Must(t, errors.Join(unmarked[1].Stop(), unmarked[1].Start(t.Context()), p.Whole(t.Context(), p.Servers[0])))
+	text, err := os.ReadFile(unmarked[2].File)
+	Must(t, errors.Join(err, unmarked[2].Rewrite(strings.ReplaceAll(string(text), "watcher", "nobody"))))
+	p.does(unmarked[2], "RELOAD") // Its monitors are now rejected, and no client has lent them a login.
 
 	Must(t, marked.Kill())
-	p.lists(marked, "left", unmarked[0]) // The released member learns it from the others.
+	p.lists(marked, "left", unmarked[0])
 	p.does(unmarked[0], "PAUSE FLEET", "RESUME FLEET")
 	since := time.Now()
 	for _, m := range unmarked {

@@ -27,10 +27,7 @@ func catalogAt(t *testing.T, m *fleet.Member) (rows []product.Row, isKnown bool)
 // The catalogs last for an hour, so only a message can tell a member of DDL. The first member is a released one, which must not complain of it.
 func TestDDLReachesTheFleet(t *testing.T) {
 	t.Parallel()
-	WithRecentReleases(t, checkDDLReachesTheFleet)
-}
-
-func checkDDLReachesTheFleet(t *testing.T, old string) {
+	old, _ := ReleasedProgram(t)
 	l := StartFleet(t, fleet.Config{Programs: []string{old}, Lines: []string{CatalogStaysKnown}})
 	Must(t, l.Primary().ExecIn(t.Context(), fleet.Database, "GRANT ALL ON SCHEMA public TO PUBLIC"))
 	relaying, hearing := l.Members[1], l.Members[2]

@@ -7,12 +7,11 @@ import (
 	"testing"
 
 	"fencepost/soak/fleet"
-	"fencepost/soak/rig/fetch"
 	"fencepost/soak/rig/product"
 	. "fencepost/test/e2e"
 )
 
-// withOverrides adds 700 databases, and overrides that version 0.5 does not send.
+// withOverrides adds 700 databases, and overrides.
 func withOverrides(t *testing.T, s product.Settings) {
 	for n := range 700 {
 		Must(t, s.Add(fmt.Sprintf("[databases.tenant%03d]\nshard = 'main'\nquery_wait_timeout = '5s'", n)))
@@ -50,7 +49,7 @@ func TestDifferencesAmongManyDatabases(t *testing.T) {
 func TestDifferencesThatClientsNotice(t *testing.T) {
 	t.Parallel()
 	l := StartFleet(t, fleet.Config{Members: 2, Change: func(i int, s product.Settings) {
-		withLaterSettings(t, s)
+		withSessionSettings(t, s)
 		if i == 1 {
 			Must(t, s.Add("[databases.session]\ndatestyle = 'ISO, MDY'\nclient_encoding = 'LATIN1'\nconnect_query = ''\npin = 'allow'"))
 			Must(t, s.Add("[databases.transaction]\npin = 'refuse'\napplication_name = 'second'\n[shards.main]\nsource_ttl = '2m'"))
@@ -65,28 +64,18 @@ func TestDifferencesThatClientsNotice(t *testing.T) {
 	}
 }
 
-// withLaterSettings sets some settings that version 0.6 does not compare.
-func withLaterSettings(t *testing.T, s product.Settings) {
+func withSessionSettings(t *testing.T, s product.Settings) {
 	Must(t, s.Add("[databases.session]\ndatestyle = 'ISO, DMY'\nconnect_query = \"SET app.key = 's3cret'\"\n[shards.main]\nsource_ttl = '1m'"))
 }
 
-// The one difference shows that each side has read the other's settings. Version 0.5 sends the last databases first.
+// The one difference shows that each side has read the other's settings. The pool sizes may differ.
 func TestDifferencesBesideAReleasedMember(t *testing.T) {
 	t.Parallel()
-	for _, release := range []string{Release050, fetch.LastRelease} {
-		t.Run(release, func(t *testing.T) {
-			t.Parallel()
-			checkDifferencesBeside(t, release)
-		})
-	}
-}
-
-func checkDifferencesBeside(t *testing.T, release string) {
-	released, _ := ReleasedProgram(t, release)
+	released, _ := ReleasedProgram(t)
 	l := StartFleet(t, fleet.Config{Members: 2, Programs: []string{released}, Change: func(i int, s product.Settings) {
 		withOverrides(t, s)
-		withLaterSettings(t, s)
-		Must(t, s.Add(fmt.Sprintf("[databases.tenant699]\ndbname = 'copy%d'", i)))
+		withSessionSettings(t, s)
+		Must(t, s.Add(fmt.Sprintf("[databases.tenant699]\ndbname = 'copy%d'\npool_size = %d", i, 5+i)))
 	}})
 	for _, m := range l.Members {
 		differsOnlyIn(t, m, "databases.tenant699.dbname")

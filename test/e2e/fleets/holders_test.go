@@ -258,21 +258,12 @@ func TestForceEndsPinnedClientsOfAnotherMember(t *testing.T) {
 	}
 }
 
-func TestForceNamesAReleasedMember(t *testing.T) {
+// The last release first asks whether all members know WITH FORCE.
+func TestForceFromAReleasedMember(t *testing.T) {
 	t.Parallel()
-	old, _ := ReleasedProgram(t, Release040)
+	old, _ := ReleasedProgram(t)
 	l := StartFleet(t, fleet.Config{Members: 2, Programs: []string{old}})
 	c := holder(t, Place{Addr: l.Members[1].Addr, Database: "session"}, "SELECT 1", "user", fleet.User)
-	for _, command := range []string{"SWITCHOVER main WITH FORCE", "PAUSE FLEET WITH FORCE"} {
-		refusal, err := Refused(consoleOf(t, l.Members[1]), command)
-		Must(t, err)
-		Mentions(t, command, string(refusal), "too old for WITH FORCE: "+l.Members[0].Name, "KILL_CLIENT")
-		c.Asks(t, "SELECT 2", "2")
-	}
-
-	today, err := Program()
-	Must(t, err)
-	at := Place{Addr: l.Members[1].Addr, Database: "fencepost"}
-	out, _ := at.Command(t, nil, today, "switchover", "main", "--force", "--dsn", "postgresql://"+fleet.Admin+"@"+at.Addr)
-	Mentions(t, "fencepost switchover --force", out, "too old for WITH FORCE")
+	consoleOf(t, l.Members[0]).Does(t, "PAUSE FLEET WITH FORCE", "RESUME FLEET")
+	Should(t, c.Expect(Administrator))
 }

@@ -4,11 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-	"time"
 
 	"fencepost/soak/fleet"
-	"fencepost/soak/rig/fetch"
-	"fencepost/soak/rig/product"
 	"fencepost/soak/writer"
 	. "fencepost/test/e2e"
 )
@@ -120,7 +117,7 @@ func TestFleetLimitMakesRoomForAListener(t *testing.T) {
 
 func TestFleetLimitIsSharedWithTheLastRelease(t *testing.T) {
 	t.Parallel()
-	program, _ := ReleasedProgram(t, fetch.LastRelease)
+	program, _ := ReleasedProgram(t)
 	l := limited{StartFleet(t, fleet.Config{Programs: []string{program}, Change: withLimit(serverLimit)}), t}
 	server := l.count(l.Primary())
 	released, today := l.Members[0], l.Members[1]
@@ -130,27 +127,4 @@ func TestFleetLimitIsSharedWithTheLastRelease(t *testing.T) {
 		l.endWithoutErrors(clients)
 	}
 	server.stayedWithin(serverLimit, "the load leaves a released member")
-}
-
-// Version 0.4.0 does not know the fleet's limit, so the others leave it an equal share.
-func TestFleetLimitBesideAReleasedMember(t *testing.T) {
-	t.Parallel()
-	program, _ := ReleasedProgram(t, Release040)
-	l := limited{StartFleet(t, fleet.Config{Programs: []string{program}, Change: func(i int, s product.Settings) {
-		if i == 0 {
-			s["fencepost"]["max_server_connections"] = serverLimit / 3
-		} else {
-			withLimit(serverLimit)(i, s)
-		}
-	}}), t}
-	server := l.count(l.Primary())
-	old, today := l.Members[0], l.Members[1]
-	loads := []*writer.Group{l.load(old, crowd), l.load(today, crowd)}
-	server.gives(serverLimit/3, old)
-	server.gives(serverLimit*2/3-quarter, today)
-	l.endWithoutErrors(loads...)
-	server.stayedWithin(serverLimit, "beside a released member")
-	if lines := old.Lines(time.Time{}, "another version"); len(lines) > 0 {
-		t.Error(lines[0].Text)
-	}
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"fencepost/soak/fleet"
-	"fencepost/soak/rig/fetch"
 	"fencepost/soak/rig/poll"
 	"fencepost/soak/writer"
 	. "fencepost/test/e2e"
@@ -94,7 +93,7 @@ func TestFleetLimitGivesATurnToAMemberWithPinnedClients(t *testing.T) {
 			t.Parallel()
 			config := fleet.Config{Members: 3, Fleet: patientJoin, Change: withLimit(serverLimit)}
 			if c.isBesideRelease {
-				program, _ := ReleasedProgram(t, fetch.LastRelease)
+				program, _ := ReleasedProgram(t)
 				config.Programs = []string{program, program}
 			}
 			l := limited{StartFleet(t, config), t}

@@ -167,13 +167,11 @@ func awaitMembers(t *testing.T, at Place, count int) {
 
 func TestReleasedMemberBesideOneFile(t *testing.T) {
 	t.Parallel()
-	for _, release := range Releases {
-		path, _ := ReleasedProgram(t, release)
-		f := newSharedFile(t)
-		released := f.startNumbered(path, 1)
-		unnumbered := f.start("unnumbered")
-		awaitMembers(t, released, 2)
-		cancelsThrough(t, MustLogin(t, released), unnumbered)
-		cancelsThrough(t, MustLogin(t, unnumbered), released)
-	}
+	path, _ := ReleasedProgram(t)
+	f := newSharedFile(t)
+	released := f.startNumbered(path, 1)
+	unnumbered := f.start("unnumbered")
+	awaitMembers(t, released, 2)
+	cancelsThrough(t, MustLogin(t, released), unnumbered)
+	cancelsThrough(t, MustLogin(t, unnumbered), released)
 }

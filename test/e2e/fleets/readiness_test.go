@@ -114,14 +114,10 @@ func TestReadinessYieldsOnlyToAMemberThatServes(t *testing.T) {
 
 func TestReadinessBesideAReleasedMember(t *testing.T) {
 	t.Parallel()
-	WithRecentReleases(t, checkReadinessBeside)
-}
-
-func checkReadinessBeside(t *testing.T, old string) {
+	old, _ := ReleasedProgram(t)
 	l := StartFleet(t, fleet.Config{Members: 2, Programs: []string{old}})
 	released, m := l.Members[0], l.Members[1]
 
-	// During a switchover, a member of version 0.4.0 goes on reporting its primary.
 	_, err := m.Console(t.Context(), fmt.Sprint("SWITCHOVER main ", beyondTheLead.Seconds()))
 	Mentions(t, "a switchover without a promotion", fmt.Sprint(err), "was aborted")
 	Same(t, "warnings", strings.Count(m.Log(), sentOn), 0)

@@ -4,14 +4,13 @@ import (
 	"testing"
 
 	"fencepost/soak/fleet"
-	"fencepost/soak/rig/fetch"
 	. "fencepost/test/e2e"
 )
 
 // A member serves a read-only primary whatever a released member makes of it, also after a restart. A promotion moves them both.
 func TestReadOnlyPrimaryInAFleet(t *testing.T) {
 	t.Parallel()
-	released, _ := ReleasedProgram(t, fetch.LastRelease)
+	released, _ := ReleasedProgram(t)
 	l := StartFleet(t, fleet.Config{Members: 2, Programs: []string{released}, State: true, Lines: ShortWait})
 	today, primary, standby := l.Members[1], l.Servers[0], l.Servers[1]
 	Must(t, primary.Configure(map[string]string{"default_transaction_read_only": "on"}))

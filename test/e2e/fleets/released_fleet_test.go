@@ -5,30 +5,21 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"fencepost/actors/frontend/cancelkey"
 	"fencepost/soak/fleet"
 	"fencepost/soak/rig/product"
 	. "fencepost/test/e2e"
 )
 
-// Members of each release and of today share a fleet: cancels cross between them, either one leads a SWITCHOVER, each is replaced by the other
+// Members of the last release and of today share a fleet: cancels cross between them, either one leads a SWITCHOVER, each is replaced by the other
 // version and finds its floor, and nobody raises an alarm.
 func TestReleasedMemberInTheFleet(t *testing.T) {
 	t.Parallel()
-	for _, release := range Releases {
-		t.Run(release, func(t *testing.T) { sharesAFleet(t, release) })
-	}
-}
-
-func sharesAFleet(t *testing.T, release string) {
 	ctx := t.Context()
-	isAfter040 := slices.Index(Releases, release) > slices.Index(Releases, Release040)
-	old, _ := ReleasedProgram(t, release)
+	old, _ := ReleasedProgram(t)
 	today, err := Program()
 	Must(t, err)
 	today, err = filepath.Abs(today)
@@ -37,16 +28,12 @@ func sharesAFleet(t *testing.T, release string) {
 	Must(t, errors.Join(os.Symlink(today, links[0]), os.Symlink(old, links[1])))
 	l := StartFleet(t, fleet.Config{Programs: links, State: true,
 		Change: func(_ int, s product.Settings) {
-			s["fencepost"]["event_loop"] = "epoll" // the first release has no io_uring
-			// These releases compare the setting only if it is not at its default.
-			if release == Release040 || isAfter040 {
-				Must(t, s.Add("[shards.main]\non_promotion = 'hold'"))
-			}
+			Must(t, s.Add("[shards.main]\non_promotion = 'hold'"))
 		}})
 	calm := func() {
 		t.Helper()
 		for _, m := range l.Members {
-			for _, alarm := range []string{"this member's name", "another version", "cannot be used"} {
+			for _, alarm := range []string{"this member's name", "another version", "cannot be used", "too old"} {
 				if lines := m.Lines(time.Time{}, alarm); len(lines) > 0 {
 					t.Fatalf("%s: %s", m.Name, lines[0].Text)
 				}
@@ -65,13 +52,7 @@ func sharesAFleet(t *testing.T, release string) {
 	}
 	caller := MustLogin(t, Place{Addr: l.Members[0].Addr, Database: "transaction"})
 	target := MustLogin(t, Place{Addr: l.Members[1].Addr, Database: "transaction"})
-	if isAfter040 {
-		caller.Asks(t, fmt.Sprintf("SELECT pg_terminate_backend(%d)", target.PID), "t")
-	} else {
-		// The member does not answer a request about a process ID, so the caller must not get true.
-		caller.Says(t, "E[55000] Z[I]", Query(fmt.Sprintf("SELECT pg_terminate_backend(%d)", target.PID|cancelkey.MinProcessID)))
-		target.Asks(t, "SELECT 1", "1")
-	}
+	caller.Asks(t, fmt.Sprintf("SELECT pg_terminate_backend(%d)", target.PID), "t")
 	caller.Terminate()
 	target.Terminate()
 	calm()

@@ -27,9 +27,11 @@ const (
 	exampleFile = "testdata/released/example.toml"
 )
 
-// changedDefaults are the released defaults that docs/upgrading.md announces as changed, each with what took its place.
-var changedDefaults = map[string]string{
-	`default fencepost.event_loop "epoll"`: `default fencepost.event_loop "auto"`,
+// withdrawn is what the last release offered and this version does not. CHANGELOG.md has the upgrade step for each line.
+var withdrawn = offer{
+	"metric fencepost_pool_cancels gauge":   true,
+	"label fencepost_pool_cancels database": true,
+	"label fencepost_pool_cancels user":     true,
 }
 
 // offer is what users and their scripts can rely on in one version, a line for each thing.
@@ -37,16 +39,12 @@ type offer map[string]bool
 
 func (o offer) add(format string, args ...any) { o[fmt.Sprintf(format, args...)] = true }
 
-// All that the release offered is still there. With FENCEPOST_E2E_RECORD=1 the test first adds the last release's offer to the record.
+// All that the last release offered is still there. With FENCEPOST_E2E_RECORD=1 the test first records that release's offer.
 func TestReleasedOffer(t *testing.T) {
 	t.Parallel()
 	if os.Getenv("FENCEPOST_E2E_RECORD") != "" {
-		path, source := ReleasedProgram(t, Releases[len(Releases)-1])
-		all := offered(t, path, source, false)
-		for _, line := range linesOf(t, offeredFile) {
-			all[line] = true
-		}
-		text := strings.Join(slices.Sorted(maps.Keys(all)), "\n") + "\n"
+		path, source := ReleasedProgram(t)
+		text := strings.Join(slices.Sorted(maps.Keys(offered(t, path, source, false))), "\n") + "\n"
 		Must(t, os.WriteFile(offeredFile, []byte(text), 0o644))
 		Must(t, os.WriteFile(exampleFile, regexp.MustCompile(`(?m)^(#( .*)?)?\n`).ReplaceAll([]byte(printed(t, path, "example")), nil), 0o644))
 	}
@@ -57,8 +55,8 @@ func TestReleasedOffer(t *testing.T) {
 		t.Fatalf("%s has only %d lines", offeredFile, len(recorded))
 	}
 	for _, line := range recorded {
-		if !today[line] && !today[changedDefaults[line]] {
-			t.Errorf("a release offered this, and it is gone or changed: %s", line)
+		if !today[line] && !withdrawn[line] {
+			t.Errorf("the last release offered this, and it is gone or changed: %s", line)
 		}
 	}
 	printed(t, path, "check", exampleFile)

@@ -191,16 +191,11 @@ func TestRenamedShardStaysPaused(t *testing.T) {
 
 func TestRollWithAReleasedMember(t *testing.T) {
 	t.Parallel()
-	WithRecentReleases(t, checkRollWith)
-}
-
-func checkRollWith(t *testing.T, program string) {
+	program, _ := ReleasedProgram(t)
 	p := &planned{t: t, Lab: StartFleet(t, fleet.Config{Programs: []string{program}, Fleet: patientJoin})}
 	released, current, newcomer := p.Members[0], p.Members[1], p.Members[2]
 	p.does(released, "PAUSE FLEET")
 	Must(t, newcomer.Stop())
-	// Version 0.4.0 ignores a goodbye that memberlist's own notice has overtaken, and then lists the member as dead.
-	Await(t, "the released member knows that the newcomer is gone", func() bool { return len(released.Lines(time.Time{}, "fleet: member gone")) > 0 })
 	w := p.writersAt(newcomer, "transaction")
 	Must(t, errors.Join(newcomer.Start(t.Context()), p.Whole(t.Context(), p.Servers[0])))
 	p.wait(500*time.Millisecond, w)

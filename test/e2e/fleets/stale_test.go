@@ -41,12 +41,11 @@ func TestTimedStaleCopyAtAMemberThatIsCutOff(t *testing.T) {
 }
 
 // A standby that was cut off is promoted beside the primary, which then stops. A member that restarts without a state file learns from
-// the other one that the copy must wait, even if it is of an earlier release. Its FORGET then keeps the primary for both.
+// the other one that the copy must wait, even if it is of the last release. Its FORGET then keeps the primary for both.
 func TestStaleCopyWaitsAtEveryMember(t *testing.T) {
 	t.Parallel()
-	older, _ := ReleasedProgram(t, Release040)
-	released, _ := ReleasedProgram(t, Releases[len(Releases)-1])
-	for name, programs := range map[string][]string{"today": nil, "released": {released}, "0.4.0": {older}} {
+	released, _ := ReleasedProgram(t)
+	for name, programs := range map[string][]string{"today": nil, "released": {released}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			ctx := t.Context()

@@ -46,22 +46,20 @@ func TestLeavingMemberCountsOnNoUnreadyMember(t *testing.T) {
 	}
 }
 
-// Older versions do not say which primaries they have lost. That must not look as if they had lost one.
 func TestLeavingMemberCountsOnAReleasedMember(t *testing.T) {
 	t.Parallel()
-	WithRecentReleases(t, func(t *testing.T, old string) {
-		l := StartFleet(t, fleet.Config{Members: 2, Programs: []string{old}})
-		leaving := l.Members[1]
-		_, err := leaving.Console(t.Context(), "SET drain_linger = '1h'; SET drain_timeout = '1h'")
-		Must(t, err)
-		client := holderAt(t, leaving, "transaction", "SELECT 2")
-		Must(t, leaving.Signal(syscall.SIGTERM))
-		awaitReadiness(t, leaving, false, "its signal")
-		lingers := func() bool {
-			_, err := client.Query("SELECT 2")
-			return err == nil && !isReady(t, leaving)
-		}
-		Same(t, "it lingers", poll.Stays(2*time.Second, lingers), true)
-		client.Terminate()
-	})
+	old, _ := ReleasedProgram(t)
+	l := StartFleet(t, fleet.Config{Members: 2, Programs: []string{old}})
+	leaving := l.Members[1]
+	_, err := leaving.Console(t.Context(), "SET drain_linger = '1h'; SET drain_timeout = '1h'")
+	Must(t, err)
+	client := holderAt(t, leaving, "transaction", "SELECT 2")
+	Must(t, leaving.Signal(syscall.SIGTERM))
+	awaitReadiness(t, leaving, false, "its signal")
+	lingers := func() bool {
+		_, err := client.Query("SELECT 2")
+		return err == nil && !isReady(t, leaving)
+	}
+	Same(t, "it lingers", poll.Stays(2*time.Second, lingers), true)
+	client.Terminate()
 }
