@@ -185,8 +185,7 @@ func (o offer) source(t *testing.T, root string, anyText bool) {
 	route, code := regexp.MustCompile(`^(GET|POST) /`), regexp.MustCompile(`^[0-9A-Z]{5}$`)
 	Must(t, filepath.WalkDir(root, func(path string, _ fs.DirEntry, err error) error {
 		name := strings.TrimPrefix(path, root+"/")
-		if err != nil || !strings.HasSuffix(name, ".go") || regexp.MustCompile(`_test\.go$|^(test|soak|out)/`).MatchString(name) ||
-			!anyText && strings.HasPrefix(name, "internal/") { // test support, in the release
+		if err != nil || !strings.HasSuffix(name, ".go") || regexp.MustCompile(`_test\.go$|^(test|soak|out)/`).MatchString(name) {
 			return err
 		}
 		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
@@ -210,7 +209,7 @@ func (o offer) source(t *testing.T, root string, anyText bool) {
 				o.add("event %s", text)
 				o.add("event shard: %s", text)
 				o.add("event fleet: %s", text)
-			case logs(parent):
+			case logs(parent), strings.Contains(name, "/statefile/") && strings.HasPrefix(text, "shard: "): // These are logged from a table.
 				o.add("event %s", text)
 			}
 			return true
