@@ -202,8 +202,8 @@ so that both can be valid during the change.`,
 			if bytes.IndexByte(line, 0) >= 0 { // no byte ends a line there
 				return errors.New("standard input has zero bytes, as UTF-16 has: give the password in UTF-8")
 			}
-			if line, err = textfile.ToUTF8(line); err != nil {
-				return err
+			if line, err = textfile.DecodeSecret(line); err != nil {
+				return fmt.Errorf("standard input: %w", err)
 			}
 			password := strings.TrimRight(string(line), "\r\n")
 			if password == "" {

@@ -15,7 +15,6 @@ import (
 
 	"fencepost/internal/auth/hba"
 	"fencepost/internal/auth/pam"
-	"fencepost/internal/textfile"
 )
 
 // Again reads anew what the settings refer to (secrets in files, auth_file, rules and maps); the settings themselves stay as they
@@ -95,11 +94,7 @@ type accessFiles struct {
 
 func (f accessFiles) Read(path string) ([]byte, error) {
 	text, err := f.r.secrets.text(path)
-	data := []byte(text)
-	if n := textfile.FirstStrayCRLine(data); n > 0 {
-		f.r.warn(fmt.Sprintf("%s:%d: %s", path, n, textfile.StrayCRWarning), nil, "fencepost", f.key)
-	}
-	return data, err
+	return []byte(text), err
 }
 
 func (f accessFiles) List(dir string) ([]string, error) { return f.r.secrets.list(dir) }

@@ -78,7 +78,8 @@ func Load(path string) (*Config, error) {
 // Parse is Load for contents already in memory. path is used in messages, and its directory is where relative paths of
 // secrets ("file:…") begin.
 func Parse(path string, data []byte) (*Config, error) {
-	data, err := textfile.Decode(data)
+	// The TOML parser refuses stray characters itself. It accepts U+FEFF in a string, where init and import can have written one.
+	data, err := textfile.ToUTF8(data)
 	if err != nil {
 		return nil, &Problems{Path: path, List: []Problem{{Rule: err.Error()}}}
 	}

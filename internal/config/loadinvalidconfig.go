@@ -1,6 +1,7 @@
 package config
 
 import (
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -23,8 +24,11 @@ func MentionsListenKey(text string) bool {
 // to its console. LoadForConsole returns false if the file cannot be read, has no section [fencepost], or has a mistake that hides where
 // that process listens.
 func LoadForConsole(path string) (*Config, bool) {
-	data, err := textfile.Read(path)
+	data, err := textfile.ReadOrUseRootCache(path, os.ReadFile)
 	if err != nil {
+		return nil, false
+	}
+	if data, err = textfile.ToUTF8(data); err != nil {
 		return nil, false
 	}
 	return (&Translation{Text: string(data)}).ParseForConsole(path)

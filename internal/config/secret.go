@@ -128,7 +128,7 @@ const maxSecretFile = 64 << 10
 const maxListFile = 64 << 20
 
 func (o osSecrets) file(path string) (string, error) {
-	return o.read(path, maxSecretFile, "64 KiB", textfile.ToUTF8) // it has no lines: a CR in it is part of the secret
+	return o.read(path, maxSecretFile, "64 KiB", textfile.DecodeSecret)
 }
 
 func (o osSecrets) text(path string) (string, error) {

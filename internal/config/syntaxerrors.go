@@ -10,6 +10,7 @@ import (
 	"github.com/BurntSushi/toml"
 
 	"fencepost/internal/safetext"
+	"fencepost/internal/textfile"
 )
 
 // This file explains why a text is not valid TOML. The TOML library's messages are never shown. They describe its grammar instead of the
@@ -27,6 +28,11 @@ func syntaxProblem(data []byte, err error) Problem {
 	stop := min(max(failed.Position.Line, 1), len(lines)) - 1 // the index of the line in which the library gave up
 	start := statementStart(lines, stop)
 	stop = max(stop, start)
+	for i := start; i <= stop; i++ {
+		if err := textfile.CheckLine([]byte(lines[i])); err != nil {
+			return Problem{Rule: notTOML + err.Error(), Line: i + 1}
+		}
+	}
 	first := strings.TrimSpace(lines[start])
 	isHeader := strings.HasPrefix(first, "[")
 	if beginsWithValidStatement(lines[start:]) {

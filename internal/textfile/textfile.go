@@ -1,32 +1,30 @@
-// Package textfile reads files as people's editors and shells save them: with a byte order mark, in UTF-16, with any line ends.
-// Every file that Fencepost is given passes through here (decision 0057).
+// Package textfile turns the bytes of a file into text, and refuses the characters that a parser would silently misread. Every file that
+// Fencepost is given passes through here (decision 0057). No error quotes the file, which may hold passwords.
 package textfile
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
-	"unicode/utf16"
 	"unicode/utf8"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
-const byteOrderMark = "\ufeff"
-
 var (
-	errUTF16 = errors.New("the file is in UTF-16, and cut off or damaged: save it as UTF-8")
-	errUTF32 = errors.New("the file is in UTF-32: save it as UTF-8")
+	errZeroByte = errors.New("there is a zero byte, as in a binary file, in UTF-32, or in UTF-16 without a byte order mark: " +
+		"save the file as text in UTF-8")
+	errStrayCR   = errors.New("there is a carriage return (CR) inside the line: remove it, or save the file with LF or CRLF line ends")
+	errStrayMark = errors.New("there is an invisible byte order mark (U+FEFF), as when files are joined: remove it, or type the line again")
+	errDamaged   = errors.New("the file is in UTF-16, and is cut off or damaged here: correct the line, and save the file as UTF-8")
 )
 
 // Read reads a file through ReadOrUseRootCache, and returns the contents as Decode converts them. Errors are *fs.PathError.
 func Read(path string) ([]byte, error) {
-	return ReadWith(path, func(path string) ([]byte, error) { return ReadOrUseRootCache(path, os.ReadFile) })
-}
-
-// ReadWith is Read with another way to get the file's bytes.
-func ReadWith(path string, read func(path string) ([]byte, error)) ([]byte, error) {
-	data, err := read(path)
+	data, err := ReadOrUseRootCache(path, os.ReadFile)
 	if err != nil {
 		return nil, err
 	}
@@ -36,136 +34,65 @@ func ReadWith(path string, read func(path string) ([]byte, error)) ([]byte, erro
 	return data, nil
 }
 
-// Decode converts the contents of a file as ToUTF8 does, and makes every line end with LF or CRLF. It also removes a byte order mark from
-// the start of each line, because files that were joined with cat have several.
+// Decode converts the contents of a file as ToUTF8 does. It also fails at the first line that CheckLine refuses, and names that line.
+func Decode(data []byte) ([]byte, error) { return decodeAndCheck(data, CheckLine) }
+
+// DecodeSecret is like Decode, but for a file whose whole contents are a secret. It accepts a CR anywhere, as a part of the secret.
+func DecodeSecret(data []byte) ([]byte, error) { return decodeAndCheck(data, checkCharacters) }
+
+// ToUTF8 removes the byte order mark from the contents of a file, and converts them if the mark is that of UTF-16. Other contents stay as
+// they are, even bytes that are invalid in UTF-8, because a password may have them. It fails only for damaged UTF-16, and names the line.
 //
-// In a file that has LFs, a lone CR is not always a line end. Decode keeps the CR where converting it would change the result for parsers
-// that split only at LF, as PostgreSQL's and PgBouncer's do: between quotes, and, if most lines end with LF, in a comment. FirstStrayCRLine
-// finds a CR that was kept.
-func Decode(data []byte) ([]byte, error) {
-	data, err := ToUTF8(data)
+// Use it without CheckLine only for a format such as JSON or TOML, whose parser refuses a stray character outside a string.
+func ToUTF8(data []byte) ([]byte, error) {
+	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), data)
 	if err != nil {
 		return nil, err
 	}
-	if bytes.IndexByte(data, '\r') >= 0 {
-		data = convertLoneCRs(data)
-	}
-	return bytes.ReplaceAll(data, []byte("\n"+byteOrderMark), []byte("\n")), nil
-}
-
-// ToUTF8 returns the contents of a file without its byte order mark, and converts UTF-16 to UTF-8. It changes nothing else, not even bytes
-// that are invalid in UTF-8, so it suits a file whose whole contents are a secret. It fails for UTF-32 and for broken UTF-16.
-func ToUTF8(data []byte) ([]byte, error) {
-	if bytes.HasPrefix(data, []byte("\xff\xfe\x00\x00")) || bytes.HasPrefix(data, []byte("\x00\x00\xfe\xff")) {
-		return nil, errUTF32
-	}
-	if order := utf16Order(data); order != nil {
-		var err error
-		if data, err = fromUTF16(data, order); err != nil {
-			return nil, err
-		}
-	}
-	for bytes.HasPrefix(data, []byte(byteOrderMark)) {
-		data = data[len(byteOrderMark):]
-	}
-	return data, nil
-}
-
-// StrayCRWarning is the warning for the line that FirstStrayCRLine finds.
-const StrayCRWarning = "a CR in a comment or between quotes does not end the line, since other lines end with LF: save the file with one kind of line ends"
-
-// FirstStrayCRLine returns the number, counted from 1, of the first line of a decoded text that has a CR before its end. It returns 0 if
-// there is no such line.
-func FirstStrayCRLine(text []byte) int {
-	n := 0
-	for line := range bytes.Lines(text) {
-		n++
-		if bytes.IndexByte(bytes.TrimRight(line, "\r\n"), '\r') >= 0 {
-			return n
-		}
-	}
-	return 0
-}
-
-// utf16Order returns the byte order of UTF-16 data, or nil if data is not UTF-16. Without a byte order mark, it looks for the zero bytes of
-// ASCII characters, which no other text has.
-func utf16Order(data []byte) binary.ByteOrder {
-	switch {
-	case bytes.HasPrefix(data, []byte("\xff\xfe")):
-		return binary.LittleEndian
-	case bytes.HasPrefix(data, []byte("\xfe\xff")):
-		return binary.BigEndian
-	case len(data)%2 != 0 || bytes.IndexByte(data, 0) < 0:
-		return nil
-	}
-	little, big := 0, 0
-	for i := 0; i < len(data); i += 2 {
-		if data[i] != 0 && data[i+1] == 0 {
-			little++
-		} else if data[i] == 0 && data[i+1] != 0 {
-			big++
-		}
-	}
-	switch {
-	case max(little, big) <= len(data)/4: // At most half of the characters are ASCII.
-		return nil
-	case little > big:
-		return binary.LittleEndian
-	}
-	return binary.BigEndian
-}
-
-func fromUTF16(data []byte, order binary.ByteOrder) ([]byte, error) {
-	if len(data)%2 != 0 {
-		return nil, errUTF16
-	}
-	text := make([]byte, 0, len(data)/2)
-	for ; len(data) > 0; data = data[2:] {
-		r := rune(order.Uint16(data))
-		if utf16.IsSurrogate(r) {
-			data = data[2:]
-			if len(data) == 0 {
-				return nil, errUTF16
-			}
-			r = utf16.DecodeRune(r, rune(order.Uint16(data)))
-			if r == utf8.RuneError {
-				return nil, errUTF16
-			}
-		}
-		text = utf8.AppendRune(text, r)
+	// The decoder writes U+FFFD in place of damaged UTF-16. In text that it has only copied, U+FFFD is an ordinary character, which
+	// "fencepost import" and encoding/json can write.
+	wasCopied := bytes.HasSuffix(data, text)
+	if before, _, isReplaced := bytes.Cut(text, []byte(string(utf8.RuneError))); isReplaced && !wasCopied {
+		return nil, atLine(bytes.Count(before, []byte("\n"))+1, errDamaged)
 	}
 	return text, nil
 }
 
-// convertLoneCRs returns a copy of data in which each lone CR that ends a line is replaced by LF.
-func convertLoneCRs(data []byte) []byte {
-	feeds := bytes.Count(data, []byte("\n"))
-	mostlyLF := feeds > bytes.Count(data, []byte("\r"))-bytes.Count(data, []byte("\r\n"))
-	text := bytes.Clone(data)
-	var quote byte // the quotation mark that is open, or 0
-	comment, blank, atEnd := false, true, 0
-	for i, c := range data {
-		if c == '\r' && i >= atEnd { // computed once for each run of CRs
-			atEnd = len(data) - len(bytes.TrimLeft(data[i:], "\r"))
-		}
-		if c == '\r' && (atEnd == len(data) || data[atEnd] != '\n') && (quote == 0 || feeds == 0) && (!comment || !mostlyLF) {
-			c, text[i] = '\n', '\n'
-		}
-		switch {
-		case c == '\n':
-			quote, comment, blank = 0, false, true
-			continue
-		case comment:
-		case quote != 0:
-			if c == quote {
-				quote = 0
-			}
-		case c == '"' || c == '\'':
-			quote = c
-		case c == '#' || c == ';' && blank:
-			comment = true
-		}
-		blank = blank && (c == ' ' || c == '\t')
+// CheckLine returns an error if a line from ToUTF8 has a zero byte, a byte order mark, or a CR before its end. A parser would take such a
+// character for part of a name, or miss the line that follows the CR. The line may include its line end.
+func CheckLine(line []byte) error {
+	if err := checkCharacters(line); err != nil {
+		return err
 	}
-	return text
+	if bytes.ContainsRune(bytes.TrimRight(line, "\r\n"), '\r') {
+		return errStrayCR
+	}
+	return nil
 }
+
+func checkCharacters(line []byte) error {
+	switch {
+	case bytes.ContainsRune(line, 0):
+		return errZeroByte
+	case bytes.ContainsRune(line, '\ufeff'):
+		return errStrayMark
+	}
+	return nil
+}
+
+func decodeAndCheck(data []byte, check func(line []byte) error) ([]byte, error) {
+	text, err := ToUTF8(data)
+	if err != nil {
+		return nil, err
+	}
+	number := 0
+	for line := range bytes.Lines(text) {
+		number++
+		if err := check(line); err != nil {
+			return nil, atLine(number, err)
+		}
+	}
+	return text, nil
+}
+
+func atLine(number int, err error) error { return fmt.Errorf("line %d: %w", number, err) }

@@ -32,7 +32,7 @@ func readText(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	text, err := textfile.Decode(content)
+	text, err := textfile.ToUTF8(content) // A name that Fencepost has stored may contain any character.
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}

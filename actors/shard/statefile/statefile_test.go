@@ -177,6 +177,13 @@ func TestStateFileAsSaved(t *testing.T) {
 			t.Errorf("%s: %+v", name, got)
 		}
 	}
+
+	// encoding/json writes these characters without an escape.
+	const odd = "a\ufeff\ufffd"
+	want.Bans.Put(time.Now(), shardstate.ElectionBan{WritableServerID: shardstate.WritableServerID{Host: odd}})
+	if got := load(save(t, lay(t, nil), want)); !shardstate.Equal(got, want) {
+		t.Errorf("with a ban of %q: %+v", odd, got)
+	}
 }
 
 // During an upgrade, a process and its successor have the same state file.

@@ -129,7 +129,6 @@ func TestMistakes(t *testing.T) {
 		"include hba":                                                                           "include each other",
 		"local all @circle trust":                                                               "include each other",
 		"include":                                                                               "one name",
-		"local all all trust\x00":                                                               "zero byte",
 	} {
 		_, problems := Parse("/etc/hba", disk{"/etc/hba": line, "/etc/empty": "#", "/etc/circle": "@circle"}, own)
 		if len(problems) == 0 || !strings.Contains(problems[0].Error(), want) || !strings.HasPrefix(problems[0].Error(), "/etc/") {

@@ -12,6 +12,8 @@ import (
 
 // Files are where Parse reads from. Paths are as filepath.Join makes them.
 type Files interface {
+	// Read returns the text of a file. It must refuse the characters that textfile.CheckLine refuses, because Parse takes them for parts of
+	// names.
 	Read(path string) ([]byte, error)
 	// List returns the names of the files in a folder, in order.
 	List(dir string) ([]string, error)
@@ -94,10 +96,6 @@ func (r *reader) records(path, from string, depth int) (all []record) {
 			line = strings.TrimSuffix(line, `\`) + strings.TrimSuffix(lines[i], "\r")
 		}
 		r.recordPasswordPosition(rec.at, line)
-		if strings.ContainsRune(line, 0) {
-			r.problem(rec.at, "there is a zero byte")
-			continue
-		}
 		if rec.fields = r.fields(line, path, rec.at, depth); len(rec.fields) == 0 {
 			continue
 		}

@@ -6,8 +6,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-
-	"fencepost/internal/textfile"
 )
 
 // Each of these patterns matches lines that occur in only one of the two formats.
@@ -33,7 +31,7 @@ func DetectFormat(path string) Format {
 	if file, err := os.Stat(path); err != nil || !file.Mode().IsRegular() || file.Size() > maxBytes {
 		return UnknownFormat
 	}
-	text, _ := textfile.ReadWith(path, os.ReadFile) // Whoever loads the file reports the error.
+	text, _ := readText(path) // Whoever loads the file reports the error.
 	switch {
 	case lineOfTOML.Match(text):
 		return TOML

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"fencepost/internal/config"
-	"fencepost/internal/textfile"
 )
 
 // Load reads a pgbouncer.ini as Fencepost's settings. A setting that Fencepost does not have causes a warning, but an unknown key that
@@ -55,7 +54,7 @@ type importOptions struct {
 }
 
 func translate(path string, o importOptions) (*config.Translation, error) {
-	entries, strays, err := readINI(path, o)
+	entries, err := readINI(path, o)
 	if err != nil {
 		return nil, explainIfTOML(path, err)
 	}
@@ -64,7 +63,7 @@ func translate(path string, o importOptions) (*config.Translation, error) {
 	}
 	empty := !slices.ContainsFunc(entries, func(e entry) bool { return e.section == "pgbouncer" })
 	if empty {
-		if text, err := textfile.Read(path); err != nil || !o.mayBeEmpty || !slices.Contains(strings.Fields(string(text)), "[pgbouncer]") {
+		if text, err := readText(path); err != nil || !o.mayBeEmpty || !slices.Contains(strings.Fields(string(text)), "[pgbouncer]") {
 			return nil, explainIfTOML(path, fmt.Errorf("%s: the section [pgbouncer] is missing or empty", path))
 		}
 	}
@@ -81,9 +80,6 @@ func translate(path string, o importOptions) (*config.Translation, error) {
 		if e.section == "pgbouncer" && e.key == "peer_id" {
 			im.peerID = e.value
 		}
-	}
-	for _, at := range strays {
-		im.addWarning(entry{at: at}, textfile.StrayCRWarning)
 	}
 	im.writeLine("# Converted from %s. Check it with: fencepost check -c FILE", path)
 	for _, write := range []func([]entry) error{im.writeMainSection, im.writeDatabases, im.writeUsers, im.writePeers} {

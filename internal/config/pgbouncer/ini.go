@@ -24,12 +24,11 @@ type entry struct {
 const maxIncludes = 10
 
 // readINI returns the settings of a file and of those it includes (%include, relative to the working directory, as
-// PgBouncer has it), in order; of a key that is there twice the last. strays are the places of textfile.FirstStrayCRLine. The error names
-// file and line.
-func readINI(path string, o importOptions) (entries []entry, strays []string, err error) {
+// PgBouncer has it), in order; of a key that is there twice the last. The error names file and line.
+func readINI(path string, o importOptions) (entries []entry, err error) {
 	r := iniReader{importOptions: o}
 	if err := r.file(path, 0); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	last := map[[2]string]int{}
 	for i, e := range r.entries {
@@ -41,29 +40,28 @@ func readINI(path string, o importOptions) (entries []entry, strays []string, er
 			kept = append(kept, e)
 		}
 	}
-	return kept, r.strays, nil
+	return kept, nil
 }
 
 type iniReader struct {
 	importOptions
 	section string
 	entries []entry
-	strays  []string
 }
 
 func (r *iniReader) file(path string, depth int) error {
 	if depth > maxIncludes {
 		return fmt.Errorf("%s: files include each other more than %d deep", path, maxIncludes)
 	}
-	data, err := textfile.ReadWith(path, os.ReadFile) // A reload must fail rather than apply a kept copy of the settings.
+	data, err := readText(path)
 	if err != nil {
 		return err
 	}
-	if n := textfile.FirstStrayCRLine(data); n > 0 {
-		r.strays = append(r.strays, fmt.Sprintf("%s:%d", filepath.Base(path), n))
-	}
 	for i, line := range strings.Split(string(data), "\n") {
 		at := fmt.Sprintf("%s:%d", filepath.Base(path), i+1)
+		if err := textfile.CheckLine([]byte(line)); err != nil && (!r.isForConsole || mayHideAddress(line)) {
+			return fmt.Errorf("%s: %w", at, err)
+		}
 		line = strings.TrimSpace(line)
 		switch {
 		case line == "" || line[0] == ';' || line[0] == '#':
@@ -90,6 +88,26 @@ func (r *iniReader) file(path string, depth int) error {
 		r.entries = append(r.entries, entry{at, r.section, key, rest})
 	}
 	return nil
+}
+
+// readText returns the text of a file, whose lines are not checked yet. It does not use root's cache, because a reload must fail rather
+// than apply an old copy of the settings.
+func readText(path string) ([]byte, error) {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	text, err := textfile.ToUTF8(data)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return text, nil
+}
+
+// mayHideAddress reports whether a line that textfile.CheckLine refuses could say where the process listens. A line with zero bytes is
+// probably UTF-16, in which no key can be recognized.
+func mayHideAddress(line string) bool {
+	return config.MentionsListenKey(line) || strings.Contains(line, "%include") || strings.ContainsRune(line, 0)
 }
 
 func (r *iniReader) include(at, path string, depth int) error {

@@ -47,6 +47,33 @@ func TestINIAsSaved(t *testing.T) {
 	}
 }
 
+// Commands still find the running process, unless the faulty line could say where it listens.
+func TestStrayCharactersInINI(t *testing.T) {
+	for _, c := range []struct {
+		included, want string
+		findsConsole   bool
+	}{
+		{"\n; off:\rauth_type = trust\n", "more:2: there is a carriage return", true},
+		{"[databases]\n\ufeffb = host=b password=hunter2\n", "more:2: there is an invisible byte order mark", true},
+		{"; a comment\rlisten_port = 8\r", "more:1: there is a carriage return", false},
+		{"\n\ufeff%include other\n", "more:2: there is an invisible byte order mark", false},
+		{"a\x00=\x001\x00", "more:1: there is a zero byte", false},
+		{"\xff\xfe\n\x00a", "more: line 2: the file is in UTF-16, and is cut off", false},
+	} {
+		dir := t.TempDir()
+		path := plain.Write(t, dir+"/p.conf", "[pgbouncer]\nlisten_port = 7\n%include "+plain.Write(t, dir+"/more", c.included)+"\n")
+		if _, err := Load(path); err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%q: %v, want %s", c.included, err, c.want)
+		}
+		if cfg, ok := LoadForConsole(path); ok != c.findsConsole || ok && cfg.Fencepost.ListenPort != 7 {
+			t.Errorf("%q: the console is found: %t, want %t", c.included, ok, c.findsConsole)
+		}
+	}
+	if DetectFormat(plain.Write(t, t.TempDir()+"/p.conf", "\ufeff[pgbouncer]\n; a\rb\n")) != INI {
+		t.Error("a stray character hides the format, so the wrong parser would report it")
+	}
+}
+
 // What PgBouncer refuses starts, as a mistake.
 func TestMistakes(t *testing.T) {
 	for _, c := range []struct{ database, more, want string }{

@@ -12,16 +12,14 @@ import (
 // Form turns a text in UTF-8 with LF into the bytes of a file.
 type Form func(text string) string
 
-// Forms are all of them, by name.
+// Forms are the forms that Fencepost reads, by name.
 var Forms = map[string]Form{
 	"plain":     func(s string) string { return s },
 	"BOM":       func(s string) string { return "\ufeff" + s },
 	"CRLF":      crlf,
 	"BOM, CRLF": func(s string) string { return "\ufeff" + crlf(s) },
-	"CR":        func(s string) string { return strings.ReplaceAll(s, "\n", "\r") },
 	"UTF-16LE":  func(s string) string { return wide("\ufeff"+crlf(s), binary.LittleEndian) },
 	"UTF-16BE":  func(s string) string { return wide("\ufeff"+s, binary.BigEndian) },
-	"no mark":   func(s string) string { return wide(s, binary.LittleEndian) },
 }
 
 func crlf(s string) string { return strings.ReplaceAll(s, "\n", "\r\n") }
