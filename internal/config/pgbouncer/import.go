@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"fencepost/internal/config"
 )
@@ -53,6 +54,10 @@ type importOptions struct {
 	isForConsole bool
 }
 
+// notUTF8Warning is for a line that the translation changes, because TOML can hold only UTF-8.
+const notUTF8Warning = "this line is not in UTF-8, so its names and passwords are not read as written: save the file as UTF-8, " +
+	"and put a password in another encoding into auth_file"
+
 func translate(path string, o importOptions) (*config.Translation, error) {
 	entries, err := readINI(path, o)
 	if err != nil {
@@ -79,6 +84,9 @@ func translate(path string, o importOptions) (*config.Translation, error) {
 		}
 		if e.section == "pgbouncer" && e.key == "peer_id" {
 			im.peerID = e.value
+		}
+		if !utf8.ValidString(e.key) || !utf8.ValidString(e.value) {
+			im.addWarning(entry{at: e.at}, notUTF8Warning)
 		}
 	}
 	im.writeLine("# Converted from %s. Check it with: fencepost check -c FILE", path)

@@ -74,6 +74,14 @@ func TestStrayCharactersInINI(t *testing.T) {
 	}
 }
 
+// The translation is TOML, which cannot hold such bytes.
+func TestValueThatIsNotUTF8IsNamed(t *testing.T) {
+	warned(t, "host=a user=u password=caf\xe9", "", "this line is not in UTF-8")
+	if c := warned(t, "host=a", "; caf\xe9\nauth_type = trust", ""); strings.Contains(fmt.Sprint(c.Warnings()), "UTF-8") {
+		t.Errorf("a comment is warned of: %v", c.Warnings())
+	}
+}
+
 // What PgBouncer refuses starts, as a mistake.
 func TestMistakes(t *testing.T) {
 	for _, c := range []struct{ database, more, want string }{
