@@ -1,6 +1,7 @@
 package config
 
 import (
+	"errors"
 	"os"
 	"regexp"
 	"slices"
@@ -73,8 +74,10 @@ func TestSettingsPage(t *testing.T) {
 	if len(examples) != 2 {
 		t.Errorf("%d examples", len(examples))
 	}
+	_, strayCR := Load(folder(t, map[string]string{"f.toml": "[fencepost]\nauth_file = 'userlist.txt'\n", "userlist.txt": "a\rb"}))
 	for _, message := range regexp.MustCompile(`(?m)^    fencepost\.toml:\d+: (.*)$`).FindAllStringSubmatch(string(page), -1) {
 		_, err := parse("f", []byte("[fencepost]\npool_mod = 1\nquery_wait_timeout = 120\n"+shards+databases+"[users.app]\npassword = \"env:APP_PASSWORD\"\n"), testSecrets{})
+		err = errors.Join(err, strayCR)
 		if err == nil || !strings.Contains(err.Error(), message[1]) {
 			t.Errorf("no message %q in\n%v", message[1], err)
 		}
