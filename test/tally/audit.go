@@ -18,8 +18,8 @@ type results struct {
 }
 
 // audit checks that each test function in the tree has passed in one of the runs, and so has each subtest that another run skipped.
-// The list names the exceptions.
-func audit(runs io.Reader, out io.Writer, tree fs.FS, listFile string) error {
+// The list names the exceptions. Unless excused is nil, the functions whose names it matches need not have run either.
+func audit(runs io.Reader, out io.Writer, tree fs.FS, listFile string, excused *regexp.Regexp) error {
 	list, err := readList(tree, listFile)
 	if err != nil {
 		return err
@@ -44,12 +44,16 @@ func audit(runs io.Reader, out io.Writer, tree fs.FS, listFile string) error {
 			fmt.Fprintf(out, "left out: %s (%s)\n", t, e.runBy)
 			continue
 		}
-		problems = append(problems, fmt.Sprintf("%s has not passed in any run\n%s", t, r.skipped[t]))
+		if excused != nil && excused.MatchString(t.function().name) {
+			fmt.Fprintf(out, "left out: %s (matches %s)\n", t, excused)
+			continue
+		}
+		problems = append(problems, strings.TrimSpace(fmt.Sprintf("%s has not passed in any run\n%s", t, r.skipped[t])))
 	}
 	notPassed := slices.DeleteFunc(slices.Clone(functions), func(t test) bool { return r.passed[t] })
 	fmt.Fprintf(out, "%d of %d test functions have passed\n", len(functions)-len(notPassed), len(functions))
 	if len(problems) > 0 {
-		return fmt.Errorf("%s\nMake these tests run and pass, or correct %s", strings.Join(problems, "\n"), listFile)
+		return fmt.Errorf("make these %d tests run and pass, or correct %s:\n%s", len(problems), listFile, strings.Join(problems, "\n"))
 	}
 	return nil
 }
@@ -64,7 +68,9 @@ func readResults(runs io.Reader) (results, error) {
 		}
 		switch e.Action {
 		case printed:
-			output[t] += e.Output
+			if e.OutputType != frame {
+				output[t] += e.Output
+			}
 			return
 		case passed:
 			r.passed[t] = true

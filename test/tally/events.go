@@ -8,22 +8,36 @@ import (
 	"strings"
 )
 
-// event is one line of go test -json. "go doc test2json" describes it.
+// event is one line of go test -json. "go doc test2json" and "go help buildjson" describe it.
 type event struct {
-	Action  string
-	Package string
-	Test    string
-	Output  string
-	Elapsed float64
+	Action      string
+	Package     string
+	Test        string
+	Output      string
+	OutputType  string
+	Elapsed     float64
+	ImportPath  string // of the package that the compiler's output is about
+	FailedBuild string // the ImportPath whose build has kept this package from running
 }
 
 // The actions that matter here.
 const (
-	started = "start"
-	printed = "output"
-	passed  = "pass"
-	failed  = "fail"
-	skipped = "skip"
+	started         = "start" // of a package
+	began           = "run"   // of a test
+	paused          = "pause"
+	continued       = "cont"
+	printed         = "output"
+	compilerPrinted = "build-output"
+	passed          = "pass"
+	failed          = "fail"
+	skipped         = "skip"
+)
+
+// The types of output. What a test only logs has none.
+const (
+	frame          = "frame" // such as "=== RUN"
+	errorBegins    = "error"
+	errorContinues = "error-continue"
 )
 
 // test names a test or a subtest. Without a name it stands for the package.
@@ -41,8 +55,10 @@ func (t test) function() test {
 }
 
 func (e event) test() test {
-	return test{strings.TrimPrefix(e.Package, "fencepost/"), e.Test}
+	return test{folderOf(e.Package), e.Test}
 }
+
+func folderOf(importPath string) string { return strings.TrimPrefix(importPath, "fencepost/") }
 
 // readEvents calls handle for each line. A line that is no event becomes output of no package, so that nothing gets lost.
 func readEvents(in io.Reader, handle func(event)) error {

@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"io"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -99,7 +100,28 @@ func TestAudit(t *testing.T) {
 		"listed without a reason": {events: []string{"pass a TestA"}, list: "a FuzzB | make b | ", problem: "list:1"},
 	} {
 		tree := fstest.MapFS{"a/a_test.go": {Data: []byte(source)}, "list": {Data: []byte(c.list)}}
-		err := audit(stream(c.events...), io.Discard, tree, "list")
+		err := audit(stream(c.events...), io.Discard, tree, "list", nil)
+		if (err == nil) != (c.problem == "") || err != nil && !strings.Contains(err.Error(), c.problem) {
+			t.Errorf("%s: %v, want %q", name, err, c.problem)
+		}
+	}
+}
+
+func TestAuditExcusesOnlyTheTimedTests(t *testing.T) {
+	source := "func TestTimedA(t *testing.T) {}\nfunc TestB(t *testing.T) {}\n"
+	tree := fstest.MapFS{"a/a_test.go": {Data: []byte(source)}, "list": {}}
+	timed := regexp.MustCompile("^TestTimed")
+	for name, c := range map[string]struct {
+		events  []string
+		excused *regexp.Regexp
+		problem string
+	}{
+		"a timed test in CI":       {events: []string{"pass a TestB"}, excused: timed},
+		"a timed test in test-all": {events: []string{"pass a TestB"}, problem: "a TestTimedA has not passed"},
+		"another test in CI":       {events: []string{"pass a TestTimedA"}, excused: timed, problem: "a TestB has not passed"},
+		"a subtest in CI":          {events: []string{"skip a TestB/TestTimed", "pass a TestB"}, excused: timed, problem: "a TestB/TestTimed has not"},
+	} {
+		err := audit(stream(c.events...), io.Discard, tree, "list", c.excused)
 		if (err == nil) != (c.problem == "") || err != nil && !strings.Contains(err.Error(), c.problem) {
 			t.Errorf("%s: %v, want %q", name, err, c.problem)
 		}
