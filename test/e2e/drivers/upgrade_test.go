@@ -3,7 +3,6 @@ package drivers
 import (
 	"cmp"
 	"fmt"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -79,10 +78,9 @@ func TestDriversFollowALogicalUpgrade(t *testing.T) {
 		"CREATE TABLE orders (id bigserial PRIMARY KEY, driver text, state order_state, history order_state[], ticket bigint, version int)", "RESET ROLE")
 	old.SQL("ALTER DATABASE e2e SET work_mem = '7MB'", "SELECT lo_from_bytea(4711, 'invoice')", `CREATE UNLOGGED TABLE "Carts" AS SELECT 3 AS items`,
 		`CREATE MATERIALIZED VIEW totals AS TABLE "Carts"`, "CREATE MATERIALIZED VIEW report AS TABLE totals")
-	next := StartGroup(t, Front{Version: "18"})
-	next.SQL("DROP TABLE written", "SELECT lo_unlink(lo_create(0)) FROM generate_series(1, 100)") // The types get other OIDs.
-	// The page creates the database from template0, which the test servers lack.
-	Must(t, next.Node.Exec(t.Context(), "ALTER DATABASE e2e RENAME TO template0"))
+	// PostgreSQL 15.20 keeps an internal option beside the user's, and 16 reserves the name of this column.
+	old.SQL(`CREATE TABLE visits (id int PRIMARY KEY, "system_user" text)`, `ALTER TABLE visits ALTER "system_user" SET (n_distinct = 5)`)
+	next := startNewCluster(t)
 
 	python, err := PythonWithAsyncpg()
 	Must(t, err)
@@ -115,23 +113,66 @@ func TestDriversFollowALogicalUpgrade(t *testing.T) {
 	Same(t, "the database's setting", next.Value("SHOW work_mem"), "7MB")
 	Same(t, "the large object", next.Value("SELECT encode(lo_get(4711), 'escape')"), "invoice")
 	Same(t, "the views of the unlogged table", next.Value("SELECT sum(items)::text FROM report"), "3")
+	Same(t, "the column's option", next.Value("SELECT ('n_distinct=5' = ANY (attoptions))::text FROM pg_attribute WHERE attname = 'system_user'"), "true")
+}
+
+// A reader pastes the blocks into a shell that goes on after an error. A part of the schema or of the data must not pass for the whole.
+func TestUpgradePageStopsAtAFailedCopy(t *testing.T) {
+	t.Parallel()
+	pgcluster.Need(t, "15")
+	pgcluster.Need(t, "18")
+	old := StartGroup(t, Front{Version: "15", Conf: map[string]string{"wal_level": "logical"}})
+	old.SQL("CREATE ROLE auditor", "GRANT SELECT ON written TO auditor", "CREATE SEQUENCE tickets")
+	next := startNewCluster(t)
+	setup, blocks := upgradePage(t, old, next)
+
+	mustStop := func(blockWith, preparation, message string) {
+		t.Helper()
+		block := blocks[slices.IndexFunc(blocks, func(b string) bool { return strings.Contains(b, blockWith) })]
+		out, err := old.Direct().Command(t, nil, "bash", "-c", setup+preparation+"\n"+block)
+		Mentions(t, "the output", out, message)
+		if err == nil || strings.HasSuffix(out, "done\n") {
+			t.Fatalf("the commands have gone on after %q:\n%s", message, out)
+		}
+		Same(t, "publications", old.Value("SELECT count(*)::text FROM pg_publication"), "0")
+	}
+	mustStop("--schema-only", "OLD_PG_DUMP=/nowhere/pg_dump", "/nowhere/pg_dump")
+	mustStop("--schema-only", "", `role "auditor" does not exist`) // The grants come last, so the tables are there.
+
+	next.SQL("DROP SEQUENCE tickets")
+	mustStop("--data-only", "", `relation "public.tickets" does not exist`)
+}
+
+// startNewCluster starts the server to which the page moves the database.
+func startNewCluster(t *testing.T) *Group {
+	next := StartGroup(t, Front{Version: "18"})
+	next.SQL("DROP TABLE written", "SELECT lo_unlink(lo_create(0)) FROM generate_series(1, 100)") // The types get other OIDs.
+	// The page creates the database from template0, which the test servers lack.
+	Must(t, next.Node.Exec(t.Context(), "ALTER DATABASE e2e RENAME TO template0"))
+	return next
 }
 
 func conninfo(g *Group) string {
 	return fmt.Sprintf("host=%s port=%d user=postgres dbname=%s", g.Node.Host, g.Node.Port, g.DB)
 }
 
-// followUpgradePage runs the page's blocks, except for the first one, in which the reader names the servers.
-func followUpgradePage(t *testing.T, old, next *Group) {
-	env := []string{
-		"OLD=" + conninfo(old),
-		"NEW=" + conninfo(next),
-		"SLOT=upgrade_app",
-		"CONSOLE=postgresql://ops@" + old.Pooler.Addr + "/fencepost",
-		"PATH=" + next.Node.BinDir + ":" + os.Getenv("PATH"),
+// upgradePage returns the page's blocks. The first one is the setup of the reader's shell, and gets the test's servers and programs.
+func upgradePage(t *testing.T, old, next *Group) (setup string, blocks []string) {
+	for _, match := range bashBlock.FindAllStringSubmatch(File(t, "../../docs/upgrade-postgresql.md"), -1) {
+		blocks = append(blocks, match[1])
 	}
-	for _, block := range bashBlock.FindAllStringSubmatch(File(t, "../../docs/upgrade-postgresql.md"), -1)[1:] {
-		commands := block[1]
+	setup = blocks[0]
+	setup += fmt.Sprintf("OLD='%s'\n", conninfo(old))
+	setup += fmt.Sprintf("NEW='%s'\n", conninfo(next))
+	setup += fmt.Sprintf("OLD_PG_DUMP='%s/pg_dump'\n", old.Node.BinDir)
+	setup += fmt.Sprintf("PATH='%s':$PATH\n", next.Node.BinDir)
+	return setup, blocks[1:]
+}
+
+func followUpgradePage(t *testing.T, old, next *Group) {
+	setup, blocks := upgradePage(t, old, next)
+	setup += fmt.Sprintf("CONSOLE='postgresql://ops@%s/fencepost'\n", old.Pooler.Addr)
+	for _, commands := range blocks {
 		switch {
 		case strings.Contains(commands, "PAUSE"): // The replica lags, so that the page must wait for it.
 			next.SQL("CREATE FUNCTION lag() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN PERFORM pg_sleep(2); RETURN NEW; END$$",
@@ -140,7 +181,7 @@ func followUpgradePage(t *testing.T, old, next *Group) {
 		case strings.Contains(commands, "RELOAD"):
 			old.Pooler.Edit(t, func(text string) string { return ReplaceLine(text, "hosts", Hosts(next.Node)) })
 		}
-		out, err := old.Direct().Command(t, env, "bash", "-euo", "pipefail", "-c", commands)
+		out, err := old.Direct().Command(t, nil, "bash", "-euo", "pipefail", "-c", setup+commands)
 		t.Log(commands, out)
 		if err != nil || strings.Contains(out, "ERROR") {
 			t.Fatal("the commands have failed:", err)
