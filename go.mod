@@ -5,6 +5,10 @@ go 1.27.0
 // libpq accepts a certificate with a negative serial number, which Go refuses by default.
 godebug x509negativeserial=1
 
+// By default Go offers a key share for P-384 in place of X25519. PostgreSQL 18's default ssl_groups lack P-384, so each TLS handshake
+// with it would take one more round trip.
+godebug tlsdemote256ecc=0
+
 require (
 	github.com/BurntSushi/toml v1.6.0
 	github.com/KimMachineGun/automemlimit v1.0.2
