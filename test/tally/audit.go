@@ -95,11 +95,11 @@ var testFunction = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz|Example)\w*)\(`)
 // findTests reads the files themselves, because go list would miss those with a build tag and those of other modules.
 func findTests(tree fs.FS) ([]test, error) {
 	var found []test
-	err := fs.WalkDir(tree, ".", func(name string, _ fs.DirEntry, err error) error {
+	err := fs.WalkDir(tree, ".", func(name string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
-		case name == "out" || name == ".git":
+		case entry.IsDir() && (name == "out" || name == ".git"):
 			return fs.SkipDir
 		case !strings.HasSuffix(name, "_test.go"):
 			return nil

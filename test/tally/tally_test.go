@@ -145,3 +145,11 @@ seconds  runs  test
 		t.Errorf("%v\n%s", err, &out)
 	}
 }
+
+// In a worktree of Git, .git is a file.
+func TestAuditInAWorktree(t *testing.T) {
+	tree := fstest.MapFS{".git": {}, "a/a_test.go": {Data: []byte("func TestA(t *testing.T) {}\n")}, "list": {}}
+	if err := audit(stream(), io.Discard, tree, "list", nil); err == nil {
+		t.Error("TestA has not run, and the audit has passed")
+	}
+}
