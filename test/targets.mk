@@ -22,7 +22,7 @@ TESTFLAGS ?= -count=1 -timeout $(TEST_TIMEOUT) -vet=off
 NO_INLINING := '-gcflags=fencepost/test/e2e/...=-l -dwarf=false'
 
 # A run of tests is $(GO_TEST) … $(TALLY). VERBOSE=1 shows what each test logs.
-# The script test-all.sh names a RECORD, from which it learns at the end whether a test was left out.
+# The script steps.sh names a RECORD for each step. The records show at the end which tests have failed or were left out.
 RECORD ?= /dev/null
 GO_TEST = $(BUILD_ENV) FENCEPOST_E2E_PROGRAM=$(TESTED) $(GO) test -json $(TESTFLAGS) $(NO_INLINING)
 TALLY = | tee -a $(RECORD) | out/test/tally $(if $(VERBOSE),-v)
@@ -56,6 +56,11 @@ pgversions: postgresql-system
 .PHONY: test-program
 test-program: postgresql-system
 	@$(BUILD_ENV) $(GO) build -v -buildvcs=false -ldflags=-w -o out/test/ ./cmd/fencepost ./test/tally 2>&1 | scripts/build-progress.sh
+
+# This builds even if the product does not, so it can report that too.
+.PHONY: tally
+tally:
+	@$(BUILD_ENV) $(GO) build -buildvcs=false -ldflags=-w -o out/test/ ./test/tally
 
 .PHONY: test-tools
 test-tools: postgresql
@@ -110,11 +115,23 @@ RUN_ELSEWHERE = $(filter-out $(call import_paths,$(SHORTENED)),$(call import_pat
 test-rest: test-tools test-program
 	@export FENCEPOST_WORLD_FULL=1; $(call in_turn,,$(filter-out $(RUN_ELSEWHERE),$(call import_paths,./...)),$(DRIVERS))
 
+# These check that each test has passed in one of the steps whose records are in the folder RESULTS (scripts/checks.sh).
+RESULTS ?= out/test/all
+AUDIT = cat $(RESULTS)/*.json | out/test/tally -audit test/left-out.txt
+
+.PHONY: audit
+audit:
+	@$(AUDIT)
+
+.PHONY: audit-untimed
+audit-untimed:
+	@$(AUDIT) -except '^$(call alternatives,$(TIMED))$$'
+
 .PHONY: test-hasim
 test-hasim: test-program ## the simulated failovers, which need no server and do not depend on real time
 	@$(GO_TEST) ./test/hasim $(TALLY)
 
-# This only fills the cache of released programs.
+# This only builds the last release, for the tests that run it.
 .PHONY: releases-compile
 releases-compile: test-program
 	@$(GO_TEST) -run '^TestReleasesBuild$$' ./test/e2e $(TALLY)
@@ -241,4 +258,9 @@ race-actors: test-program ## the actors and the other packages whose state sever
 	$(call servers)
 	@scripts/install.sh gcc
 	@export CGO_ENABLED=1; $(call in_turn,-race,$(RACE_PACKAGES))
+
+.PHONY: race-timed
+race-timed: test-program ## the timed tests of those packages under the race detector; run nothing beside them
+	$(call servers)
+	@scripts/install.sh gcc
 	@export CGO_ENABLED=1; $(GO_TEST) -race -p 1 -run '^Test$(TIMED)' $(filter $(RACE_PACKAGES:...=%),$(call packages_with,$(TIMED))) $(TALLY)
