@@ -53,7 +53,7 @@ func audit(runs io.Reader, out io.Writer, tree fs.FS, listFile string, excused *
 	notPassed := slices.DeleteFunc(slices.Clone(functions), func(t test) bool { return r.passed[t] })
 	fmt.Fprintf(out, "%d of %d test functions have passed\n", len(functions)-len(notPassed), len(functions))
 	if len(problems) > 0 {
-		return fmt.Errorf("make these %d tests run and pass, or correct %s:\n%s", len(problems), listFile, strings.Join(problems, "\n"))
+		return fmt.Errorf("make these tests run and pass, or correct %s (%d in all):\n%s", listFile, len(problems), strings.Join(problems, "\n"))
 	}
 	return nil
 }
