@@ -261,11 +261,24 @@ func (a *answers) keepStateOfURL(d *draft) string {
 	case path == "":
 		return ""
 	case a.service || d.fleet != "": // The file is for another system user or for other machines.
-		return fmt.Sprintf("To remember the failovers that fencepost serve has seen with this URL, copy %s to each new state_file before the first start.\n"+
-			"The user that runs Fencepost must own the copy.\n", path)
+		return adviseCopyingState(path)
 	}
 	d.state = path
 	return fmt.Sprintf("It keeps using %s, the state file of this URL, so earlier failovers are remembered.\n", path)
+}
+
+// adviseCopyingState tells the user how to copy a state file. The files beside it hold the last primary, the lost commits and the webhook's
+// report, so each must be copied too, and keep its suffix.
+func adviseCopyingState(path string) string {
+	quotedPath := "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
+	return fmt.Sprintf(`To remember the failovers that fencepost serve has seen with this URL, copy its state files before the first start.
+Do this for each new state_file, with its path in place of NEW:
+
+  old=%s
+  for file in "$old"*; do cp "$file" "NEW${file#"$old"}"; done
+
+The user that runs Fencepost must own the copies.
+`, quotedPath)
 }
 
 // write checks every file before it writes the first one.

@@ -2,11 +2,18 @@ package main
 
 import (
 	"os"
+	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/rs/zerolog"
+
+	"fencepost/actors/shard/lostcommits"
+	"fencepost/actors/shard/shardstate"
+	"fencepost/actors/shard/statefile"
 	"fencepost/internal/config"
 	"fencepost/soak/rig/testcert"
 	"fencepost/soak/rig/try"
@@ -67,14 +74,38 @@ func TestInitKeepsTheStateFileOfItsURL(t *testing.T) {
 	for _, c := range []struct{ file, args, state, says string }{
 		{"same.toml", "postgres://ops2:q@pg2,pg1:5432", served, "It keeps using " + served},
 		{"other.toml", "postgres://app:p@pg3,pg4", "other.state", ""},
-		{"service.toml", "postgres://app:p@pg1,pg2 --service", "/var/lib/fencepost/main.state", "copy " + served},
-		{"fleet.toml", "postgres://app:p@pg1,pg2 --join 10.0.0.9,10.0.0.10", "fleet.state", "copy " + served},
+		{"service.toml", "postgres://app:p@pg1,pg2 --service", "/var/lib/fencepost/main.state", "old='" + served},
+		{"fleet.toml", "postgres://app:p@pg1,pg2 --join 10.0.0.9,10.0.0.10", "fleet.state", "old='" + served},
 	} {
 		out := try.Get(execute(strings.Fields("init " + c.file + " " + c.args)...))
 		state := try.Get(config.Load(c.file)).Shards["main"].StateFile
 		if state != c.state || !strings.Contains(out, c.says) || strings.Contains(out, served) != (c.says != "") {
 			t.Errorf("%s: state_file is %s, want %s and %q in:\n%s", c.args, state, c.state, c.says, out)
 		}
+	}
+}
+
+func TestInitsAdviceCopiesTheWholeState(t *testing.T) {
+	inNewHome(t)
+	t.Setenv("XDG_STATE_HOME", filepath.Join(t.TempDir(), "it's $mine"))
+	served := loadURL(t, "postgres://app:p@pg1,pg2/shop").Shards["main"].StateFile
+	now := shardstate.WallTime(time.Now())
+	want := shardstate.Record{
+		SystemID:      7,
+		Floor:         shardstate.TimelineSighting{Timeline: 2, Host: "pg2:5432", Seen: now},
+		WebhookNotice: &shardstate.WebhookNotice{Primary: "pg2:5432", Generation: 1, PostedAt: now},
+		LostCommits:   lostcommits.List{{SystemID: 7, Timeline: 1, ForkLSN: 100, LostBytes: 8, Since: now}},
+	}
+	want.Primary.Set(now, shardstate.ElectedPrimary{Host: "pg2:5432", SystemID: 7, Timeline: 2, LSN: 200})
+	try.Get(statefile.Disk{}.Save(served, want))
+
+	out := try.Get(execute("init", "fleet.toml", "postgres://app:p@pg1,pg2", "--join", "10.0.0.9,10.0.0.10"))
+	_, advice, _ := strings.Cut(out, "in place of NEW:\n\n")
+	commands, _, _ := strings.Cut(advice, "\n\n")
+	path := try.Get(config.Load("fleet.toml")).Shards["main"].StateFile
+	try.Must(t, exec.Command("sh", "-ec", strings.Replace(commands, `"NEW`, `"`+path, 1)).Run())
+	if got := (statefile.Disk{}).Load(path, zerolog.Nop()); !shardstate.Equal(got, want) {
+		t.Errorf("the copy has\n%+v\nwant\n%+v\nafter the advice in:\n%s", got, want, out)
 	}
 }
 
