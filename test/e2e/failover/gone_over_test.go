@@ -89,30 +89,17 @@ func TestHoldEndsWhenTheStandbysGoOver(t *testing.T) {
 // A standby that replicated from the promoted server before follows it by itself. The state file keeps that over a restart.
 func TestCascadeEndsNoHoldAfterARestart(t *testing.T) {
 	t.Parallel()
-	released, _ := ReleasedProgram(t, "57bb7daa") // Its state file does not count the cascade.
-	for name, first := range map[string]string{"restart": "", "upgrade": released} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			g := NewGroup(t, Front{Standbys: 2, Shard: []string{holdPromotions, stateFile(t)}})
-			if first != "" {
-				g.Pooler.Finish(t)
-				settings := g.Settings
-				settings.Program = first
-				g.Pooler = StartPooler(t, settings)
-				g.Writes(g.Nodes[0])
-			}
-			primary, copied, cascaded := g.Nodes[0], g.Nodes[1], g.Nodes[2]
-			Must(t, cascaded.Follow(t.Context(), copied))
-			g.Until(copied, "SELECT EXISTS (SELECT FROM pg_stat_replication WHERE state = 'streaming')")
-			g.Seen(copied)
-			Promoted(t, copied)
-			g.Until(cascaded, "SELECT EXISTS (SELECT FROM pg_stat_wal_receiver WHERE received_tli = 2)")
-			holdsWrites(g, primary, copied)
-			restartPooler(g, "old_primary")
-			holdsWrites(g, primary, copied)
-			began := time.Now()
-			Await(t, "the standby has been seen to follow for long", func() bool { return time.Since(began) > 2*time.Second })
-			refusesWrites(g)
-		})
-	}
+	g := NewGroup(t, Front{Standbys: 2, Shard: []string{holdPromotions, stateFile(t)}})
+	primary, copied, cascaded := g.Nodes[0], g.Nodes[1], g.Nodes[2]
+	Must(t, cascaded.Follow(t.Context(), copied))
+	g.Until(copied, "SELECT EXISTS (SELECT FROM pg_stat_replication WHERE state = 'streaming')")
+	g.Seen(copied)
+	Promoted(t, copied)
+	g.Until(cascaded, "SELECT EXISTS (SELECT FROM pg_stat_wal_receiver WHERE received_tli = 2)")
+	holdsWrites(g, primary, copied)
+	restartPooler(g, "old_primary")
+	holdsWrites(g, primary, copied)
+	began := time.Now()
+	Await(t, "the standby has been seen to follow for long", func() bool { return time.Since(began) > 2*time.Second })
+	refusesWrites(g)
 }

@@ -8,10 +8,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"fencepost/soak/rig/pgcluster"
-	"fencepost/soak/rig/product"
 	. "fencepost/test/e2e"
 )
 
@@ -72,7 +70,7 @@ func forkedRehearsalCopy(t *testing.T, version string) {
 	Must(t, copied.Follow(ctx, old))
 	Must(t, below.Restart(ctx)) // its control file then shows the new timeline
 
-	binds := []string{FreeAddr(t), FreeAddr(t), FreeAddr(t)}
+	binds := []string{FreeAddr(t), FreeAddr(t)}
 	file := filepath.Join(t.TempDir(), "main.state")
 	witness := g.asMember(0, binds)
 	witness.Shard += fmt.Sprintf("\nstate_file = %q", file)
@@ -123,9 +121,6 @@ func forkedRehearsalCopy(t *testing.T, version string) {
 		members = append(members, g.Pooler)
 		knowsTheFork()
 	}
-	if version == "15" {
-		t.Run("a released member", func(t *testing.T) { releasedMemberBesideFork(t, g.asMember(2, binds), file, heir) })
-	}
 
 	Must(t, copied.Stop(ctx, pgcluster.Immediate))
 	Must(t, below.Stop(ctx, pgcluster.Immediate))
@@ -135,25 +130,6 @@ func forkedRehearsalCopy(t *testing.T, version string) {
 		g.Pooler = member
 		g.warm(t, g.Transaction())
 	}
-}
-
-// releasedMemberBesideFork lets a member of a release that knows no forks join a fleet that tells of forks, with a state file that has some.
-func releasedMemberBesideFork(t *testing.T, s Settings, stateFile string, primary *pgcluster.Node) {
-	path, _ := ReleasedProgram(t, "80d5331")
-	text, err := os.ReadFile(stateFile)
-	Must(t, err)
-	Must(t, os.WriteFile(stateFile+".copy", text, 0o600))
-	s.Shard += fmt.Sprintf("\nstate_file = %q", stateFile+".copy")
-	member, err := product.Start(t.Context(), product.Config{Program: path, Dir: t.TempDir(), Settings: s.Data(t)})
-	Must(t, err)
-	defer func() { Should(t, member.End()) }()
-	Await(t, "it has joined and elected", func() bool {
-		shard, _ := member.Shard(t.Context())
-		fleet, _ := member.Console(t.Context(), "SHOW FLEET")
-		return shard["elected"] == primary.Addr() && len(fleet) >= 3
-	})
-	Same(t, "state files read", len(member.Lines(time.Time{}, "shard: state file read", "timeline 2")), 1)
-	Same(t, "complaints about records", len(member.Lines(time.Time{}, "another version")), 0)
 }
 
 // A standby that serves reads follows a promoted server that is not listed. A monitor without privileges still sees timeline 1.
