@@ -308,9 +308,9 @@ func TestPrimaryIsRecognisedAtAnotherAddress(t *testing.T) {
 					p.run(2*time.Second, func() { p.probed(truePrimary(), promoted(hostB, 8000, 80)) })
 				}
 				if c.releasedFile {
-					text, err := os.ReadFile(s.StateFile + ".primary")
+					text, err := os.ReadFile(s.StateFile + ".record")
 					try.Must(t, err)
-					try.Must(t, os.WriteFile(s.StateFile+".primary", regexp.MustCompile(`"started":"\d+",`).ReplaceAll(text, nil), 0o600))
+					try.Must(t, os.WriteFile(s.StateFile+".record", regexp.MustCompile(`,"started":"\d+"`).ReplaceAll(text, nil), 0o600))
 				}
 				p.reopen()
 				p.run(3*time.Second, func() { p.probed(c.answer()) })

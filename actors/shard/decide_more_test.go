@@ -426,7 +426,7 @@ func TestShardStateFile(t *testing.T) {
 // A state file that cannot be used is named, and does not keep the shard from serving.
 func TestShardStateFileDamaged(t *testing.T) {
 	dir := t.TempDir()
-	// The first case leaves the ".primary" file, by which the others are known to be state files.
+	// The first case leaves the ".record" file, by which the others are known to be state files.
 	for _, text := range []string{"", "{", "null", "{} garbage", `{"system_identifier":"x"}`, `{"timeline":3}`, `{"system_identifier":"1","timeline":-1}`, `{"other":1}`} {
 		s := settings(hostA)
 		s.StateFile = filepath.Join(dir, "state.json")

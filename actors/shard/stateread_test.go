@@ -37,7 +37,7 @@ func TestShardStateFileIsReadLate(t *testing.T) {
 			defer os.RemoveAll(dir) // t.TempDir would fail the test for a write that outlives the actor.
 			s.StateFile = filepath.Join(dir, "state.json")
 			// The companion marks the pipe as a state file, which may be replaced.
-			do(t, os.WriteFile(s.StateFile+".primary", nil, 0o600))
+			do(t, os.WriteFile(s.StateFile+".record", []byte("{}"), 0o600))
 			do(t, syscall.Mkfifo(s.StateFile, 0o600)) // to open it takes until somebody writes
 			system := actortest.NewSystem()
 			defer system.Shutdown()

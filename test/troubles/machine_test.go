@@ -51,7 +51,7 @@ func (r *run) delayStateFile(delay time.Duration) {
 	r.must(r.server.QueryRow(r.t.Context(), "SELECT system_identifier::text FROM pg_control_system()", &cluster))
 	path := r.settings.stateFile
 	r.must(unix.Mkfifo(path, 0o644))
-	r.must(os.WriteFile(path+".primary", nil, 0o644)) // It marks the pipe as a state file, which may be replaced.
+	r.must(os.WriteFile(path+".record", []byte("{}"), 0o644)) // It marks the pipe as a state file, which may be replaced.
 	isWritten := false
 	r.t.Cleanup(poll.Start(delay, 50*time.Millisecond, func(context.Context) {
 		if isWritten {

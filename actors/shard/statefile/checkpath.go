@@ -52,9 +52,11 @@ func checkUsable(path string) error {
 // checkReplaceable returns an error if path holds something other than a state file. That keeps a mistake in state_file from destroying
 // another file, such as a key.
 func checkReplaceable(path string) error {
-	// A .primary file beside path shows that path is a state file. The next write repairs it, however it is damaged.
-	if _, err := os.Stat(path + primarySuffix); err == nil {
-		return nil
+	// Either of these files beside path shows that path is a state file. The next write repairs it, however it is damaged.
+	for _, suffix := range []string{recordSuffix, primarySuffix} {
+		if _, err := os.Stat(path + suffix); err == nil {
+			return nil
+		}
 	}
 	text, err := readRegularText(path)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && looksLikeState(text) {

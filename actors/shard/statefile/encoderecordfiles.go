@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 
 	"github.com/rs/zerolog"
 
@@ -37,13 +38,18 @@ type fileSpec struct {
 // it has what the other files lack.
 var fileSpecs = []fileSpec{
 	{recordSuffix, recordContent, zerolog.WarnLevel, "shard: the record beside the state file cannot be used: only the state file is read"},
-	{primarySuffix, primaryContent, zerolog.WarnLevel,
-		"shard: the last primary's position is not known: until that server has answered, a copy that lacks its commits would not be noticed"},
 	{mainSuffix, mainContent, zerolog.ErrorLevel,
 		"shard: the state file cannot be used and is ignored: a primary on an older timeline than the last one would not be noticed"},
 	{NoticeSuffix, noticeContent, zerolog.ErrorLevel, "shard: the kept notice cannot be used and is ignored: post the last notice again"},
 	{lostSuffix, lostContent, zerolog.ErrorLevel, `shard: the record of lost commits cannot be read: look for "lost tail" in earlier logs`},
 }
+
+// readableSpecs adds the .primary file, which is never written and so has no content function.
+var readableSpecs = append(slices.Clone(fileSpecs), fileSpec{
+	suffix:          primarySuffix,
+	unusableLevel:   zerolog.WarnLevel,
+	unusableMessage: "shard: the last primary's position is not known: until that server has answered, a copy that lacks its commits would not be noticed",
+})
 
 func recordContent(r shardstate.Record) any {
 	if r.FloorWithoutPeerClaims() == (role.Floor{}) {
@@ -84,9 +90,11 @@ type loadedFiles struct {
 	skippedClaims []string
 }
 
+// readAll reads the files in the opposite order to that in which they are written. Load takes no lock, and in this order it never finds
+// the .record file older than the main file while another process saves.
 func readAll(path string, read func(path string) ([]byte, error)) *loadedFiles {
 	f := &loadedFiles{path: path, texts: map[string][]byte{}, problems: map[string]error{}}
-	for _, p := range fileSpecs {
+	for _, p := range slices.Backward(readableSpecs) {
 		text, err := read(path + p.suffix)
 		if err == nil {
 			f.texts[p.suffix] = text
@@ -116,8 +124,8 @@ func parse[T any](f *loadedFiles, suffix string, check func(T) error) (content T
 	return parsed, true
 }
 
-// decode returns the shard's record, put together from all its files. isFirstRead decides how the facts in a state file of an older version
-// are dated; see decodeLegacy.
+// decode returns the shard's record, put together from all its files. The main file is decoded only if it does not match the .record file.
+// isFirstRead decides how its facts are then dated; see decodeLegacy.
 func (f *loadedFiles) decode(isFirstRead bool) (r shardstate.Record) {
 	// An operator who deletes the state file means to delete the .record file too.
 	if _, exists := f.texts[mainSuffix]; exists || f.problems[mainSuffix] != nil {
@@ -126,7 +134,7 @@ func (f *loadedFiles) decode(isFirstRead bool) (r shardstate.Record) {
 	expected, _ := encode(mainContent(r)) // r was just decoded from JSON, so it encodes
 	isWrittenWithRecord := expected != nil && bytes.Equal(expected, f.texts[mainSuffix])
 	if !isWrittenWithRecord {
-		r = shardstate.Reconcile(f.decodeLegacy(isFirstRead), r)
+		r = shardstate.Reconcile(f.decodeLegacy(r, isFirstRead), r)
 	}
 	if notice, ok := parse(f, NoticeSuffix, checkNotice); ok {
 		r.WebhookNotice = &notice

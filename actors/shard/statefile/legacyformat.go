@@ -12,8 +12,9 @@ import (
 	"fencepost/internal/role"
 )
 
-// This file has the formats of the releases up to 0.4.0. They are read after an upgrade, and written to allow a rollback. They must get no
-// new keys, because 0.1.0 ignores a state file with a key that it does not know.
+// This file has the formats of the main file and the .primary file. Up to 0.4.0 there was no .record file, so they hold all that those
+// releases stored. The main file is still written: it keeps the floor if the .record file is damaged, and the previous release needs it.
+// That release encodes the main file from the .record file and compares the bytes. If they differ, it loses the last primary.
 
 // legacyMainFile is the JSON of <state_file>.
 type legacyMainFile struct {
@@ -58,13 +59,6 @@ func mainContent(r shardstate.Record) any {
 	}
 }
 
-func primaryContent(r shardstate.Record) any {
-	if r.Primary.Value.Host == "" {
-		return nil
-	}
-	return legacyPrimaryFile{r.Primary.Value, r.CascadedStandbys.Value, r.Generation, r.Floor.Seen}
-}
-
 func (m legacyMainFile) check() error {
 	if reflect.ValueOf(m).IsZero() {
 		return errors.New("nothing in it is a shard's state")
@@ -72,8 +66,8 @@ func (m legacyMainFile) check() error {
 	return checkFloor(role.Floor{SystemID: m.SystemID, Timeline: m.Timeline})
 }
 
-// checkCompanion rejects a .primary file that does not belong to this main file. An older version rewrites only the main file, and may have
-// had another primary, so it leaves an outdated .primary file behind.
+// checkCompanion rejects a .primary file that does not belong to this main file. A version that does not write the .primary file may have
+// rewritten the main file, and may have had another primary.
 func (m legacyMainFile) checkCompanion(p legacyPrimaryFile) error {
 	if p.SystemID != m.SystemID || p.Generation != m.Generation || p.Seen.Before(m.Seen) {
 		return errors.New("it does not belong to the present state file")
@@ -81,10 +75,18 @@ func (m legacyMainFile) checkCompanion(p legacyPrimaryFile) error {
 	return nil
 }
 
-// decodeLegacy returns the record that an older version has written. The old format does not say when each fact changed. On the first read,
-// the facts are dated to when the file's floor was last seen. On later reads they come from a process of the older version that is still
-// running and learns nothing from this one. They are then dated to 1970, so that they overrule nothing.
-func (f *loadedFiles) decodeLegacy(isFirstRead bool) (r shardstate.Record) {
+// isCoveredBy reports whether a record is at least as new as this main file, as it is after a crash between the writes of the two files.
+func (m legacyMainFile) isCoveredBy(record shardstate.Record) bool {
+	hasSeenFloorSince := record.SystemID == m.SystemID && !record.Floor.Seen.Before(m.Seen)
+	return hasSeenFloorSince || record.ForgetAt.After(m.Seen)
+}
+
+// decodeLegacy returns what the main file and the .primary file hold. record is the content of the .record file, or zero.
+//
+// These formats do not say when each fact changed. On the first read, the facts are dated to when the file's floor was last seen. On later
+// reads they are dated to 1970, so that they overrule nothing that the process knows. Otherwise a .record file that is damaged or cannot be
+// written would erase the last primary from the running process, because the main file names none.
+func (f *loadedFiles) decodeLegacy(record shardstate.Record, isFirstRead bool) (r shardstate.Record) {
 	main, ok := parse(f, mainSuffix, legacyMainFile.check)
 	if !ok {
 		return r
@@ -118,6 +120,9 @@ func (f *loadedFiles) decodeLegacy(isFirstRead bool) (r shardstate.Record) {
 	r.Forks.Replace(since, main.Forks)
 	r.MemberAddrs.Replace(since, main.Members)
 	r.IdentityConfidence = shardstate.Timestamped[shardstate.IdentityConfidence]{Value: main.IdentityConfidence, Since: since}
+	if main.isCoveredBy(record) {
+		return r // The record has the last primary.
+	}
 	primary := f.decodeLegacyPrimary(main)
 	r.Primary = shardstate.Timestamped[shardstate.ElectedPrimary]{Value: primary.ElectedPrimary, Since: since}
 	r.CascadedStandbys = shardstate.Timestamped[int]{Value: primary.Cascaded, Since: since}
@@ -129,8 +134,8 @@ func (f *loadedFiles) decodeLegacyPrimary(main legacyMainFile) legacyPrimaryFile
 	if !ok && main.Host != "" {
 		f.problems[primarySuffix] = cmp.Or(f.problems[primarySuffix], fs.ErrNotExist)
 	}
-	// A version that stored no start time stored no count of cascaded standbys either, so any standby may follow the held server without
-	// being reconfigured. A process that never had a primary is excepted, since it stores no start time in any version.
+	// Without a .primary file, or with one that has no start time, the count of cascaded standbys is not known. Any standby may then follow
+	// the held server without being reconfigured. A process that never had a primary is excepted, since it stores no start time in any version.
 	if main.Promotion.OldTimeline != 0 && primary.StartedMicros == 0 {
 		primary.Cascaded = math.MaxInt16
 	}

@@ -81,3 +81,16 @@ func TestFilesOfEveryRelease(t *testing.T) {
 		return strings.NewReplacer(replacements...).Replace(describe(r)) + warnings
 	})
 }
+
+// After a rollback, the previous release must find the files as it would have written them, or it loses the last primary.
+func TestFilesAreWrittenAsThePreviousReleaseReadsThem(t *testing.T) {
+	for _, scenario := range []string{"failover", "lost-commits", "hold", "forget"} {
+		released := copyOfReleased(t, "0.7.0/"+scenario)
+		path := save(t, lay(t, nil), load(released))
+		for _, suffix := range []string{mainSuffix, recordSuffix} {
+			if want, got := textOf(t, released+suffix), textOf(t, path+suffix); got != want {
+				t.Errorf("%s: the release has written\n%sand this version writes\n%s", scenario, want, got)
+			}
+		}
+	}
+}

@@ -2,11 +2,11 @@
 // reads the file, merges, and replaces the file. Load and Save block for as long as the disk does.
 //
 //	<state_file>.record   the shardstate.Record, without its notice and its lost commits
-//	<state_file>          the part of the record that every release reads (legacyformat.go); without this file, .record is ignored
-//	<state_file>.primary  the last primary, for releases since 0.3.0
+//	<state_file>          the floor, the hold and the bans once more (legacyformat.go); without this file, .record is ignored
 //	<state_file>.notice   the webhook's last notice
 //	<state_file>.lost     the failovers that may have lost commits
 //	<state_file>.lock     empty
+//	<state_file>.primary  the last primary, as releases 0.3.0 to 0.7.0 stored it; Load reads it, and Save removes it
 package statefile
 
 import (
@@ -37,7 +37,7 @@ type Disk struct{}
 func (Disk) Load(path string, log zerolog.Logger) shardstate.Record {
 	found := readAll(path, readText)
 	r := found.decode(true)
-	for _, p := range fileSpecs {
+	for _, p := range readableSpecs {
 		if err := found.problems[p.suffix]; err != nil {
 			log.WithLevel(p.unusableLevel).Str("state_file", path+p.suffix).Err(err).Msg(p.unusableMessage)
 		}
@@ -68,6 +68,11 @@ func (Disk) Save(path string, own shardstate.Record) (stored shardstate.Record, 
 	for _, p := range fileSpecs { // A file that fails does not keep the others from being written.
 		err = cmp.Or(err, p.writeIfChanged(path, found.texts[p.suffix], merged))
 	}
+	if err == nil && recordContent(merged) != nil {
+		// The .record file now has the last primary, and a .primary file would go out of date. If the file cannot be removed, or 0.7.0
+		// writes it again, checkCompanion rejects it once the floor has been seen again.
+		_ = os.Remove(path + primarySuffix)
+	}
 	return stored, err
 }
 
@@ -79,16 +84,11 @@ func differsOnlyInRecentSighting(stored, merged shardstate.Record) bool {
 }
 
 // writeIfChanged writes the part of r that belongs in p's file, unless found, the file's current text, is up to date. If that part is
-// empty, the file is left as it is. The exception is the .primary file, which is then removed if r has content for the main file.
+// empty, the file is left as it is.
 func (p fileSpec) writeIfChanged(path string, found []byte, r shardstate.Record) error {
 	text, err := encode(p.content(r))
-	switch {
-	case err != nil || bytes.Equal(text, found):
+	if err != nil || text == nil || bytes.Equal(text, found) {
 		return err
-	case text != nil:
-		return replaceFile(path+p.suffix, text)
-	case p.suffix == primarySuffix && r.FloorWithoutPeerClaims() != role.Floor{}:
-		return os.Remove(path + p.suffix)
 	}
-	return nil
+	return replaceFile(path+p.suffix, text)
 }

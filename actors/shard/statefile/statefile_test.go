@@ -91,42 +91,39 @@ func TestStateFilesOfOtherVersions(t *testing.T) {
 	}
 }
 
-// Every key of the released files goes through a record, and comes out as it was.
+// Every key of the released files goes through a record, and comes out as it was. The keys of .primary come out in .record.
 func TestReleasedFilesOpenWhole(t *testing.T) {
 	path := save(t, lay(t, nil), load(lay(t, allFiles)))
-	for suffix, text := range allFiles {
+	for _, suffix := range []string{mainSuffix, NoticeSuffix, lostSuffix} {
 		var want, got any
-		try.Must(t, json.Unmarshal([]byte(text), &want))
+		try.Must(t, json.Unmarshal([]byte(allFiles[suffix]), &want))
 		try.Must(t, json.Unmarshal([]byte(textOf(t, path+suffix)), &got))
 		if !reflect.DeepEqual(got, want) {
 			t.Errorf("state%s was\n%v\nand is\n%v", suffix, want, got)
 		}
 	}
-}
-
-// The first release ignores a file with a key that it does not know, so an ordinary shard's file must stay as that release wrote it.
-func TestStateFileOpensInTheRelease(t *testing.T) {
-	r := opened(t, format2)
-	r.Primary.Set(time.Now(), shardstate.ElectedPrimary{WritableServerID: shardstate.WritableServerID{Host: "a"}})
-	r.Bans.Put(time.Now(), shardstate.ElectionBan{})
-	r.Bans.Replace(time.Now(), nil)
-	if text := textOf(t, save(t, lay(t, nil), r)); text != format2 {
-		t.Errorf("the release has written\n%sand this version writes\n%s", format2, text)
+	want := shardstate.ElectedPrimary{
+		WritableServerID: shardstate.WritableServerID{Host: "10.0.0.1:5432", SystemID: floor.SystemID, Timeline: 2},
+		CommitProgress:   shardstate.CommitProgress{LSN: 1<<60 + 1, EndedTransactions: 700, StartedMicros: 12},
+	}
+	if r := load(path); r.Primary.Value != want || r.CascadedStandbys.Value != 2 {
+		t.Errorf("the last primary is %+v, with %d cascaded standbys", r.Primary.Value, r.CascadedStandbys.Value)
 	}
 }
 
-// An older version rewrites only the main file, and may have had another primary.
-func TestPrimaryIsForgottenAfterAnOlderVersion(t *testing.T) {
+// A newer main file may be a copy from another machine, or the work of an older version. Its writer may have had another primary.
+func TestPrimaryIsForgottenBesideANewerMainFile(t *testing.T) {
 	path := save(t, lay(t, nil), load(lay(t, allFiles)))
 	later := strings.NewReplacer(`"seen":"2020-`, `"seen":"2021-`, `"timeline":3`, `"timeline":6`).Replace(format2)
 	try.Must(t, os.WriteFile(path, []byte(later), 0o600))
+	try.Must(t, os.WriteFile(path+primarySuffix, []byte(allFiles[primarySuffix]), 0o600))
 	if r := load(path); r.Primary.Value != (shardstate.ElectedPrimary{}) || r.Floor.Timeline != 6 || r.Promotion.Timeline != 0 {
 		t.Errorf("%+v", r)
 	}
 }
 
-// An older version that lingers has not heard of FORGET, still sees the rejected server, and overwrites the main file.
-func TestOlderVersionUndoesNoForget(t *testing.T) {
+// The main file is replaced by one whose writer had not heard of FORGET, and still saw the rejected server.
+func TestOtherMainFileUndoesNoForget(t *testing.T) {
 	r := opened(t, format2)
 	at := r.Floor.Seen.Add(time.Second)
 	r.Bans.Put(at, shardstate.ElectionBan{WritableServerID: shardstate.WritableServerID{Host: r.Floor.Host, SystemID: r.SystemID, Timeline: 3}, PromotionWithdrawn: true})
@@ -142,20 +139,103 @@ func TestOlderVersionUndoesNoForget(t *testing.T) {
 	}
 }
 
+// The .record file is written first. A crash may leave the main file as it was, with or without a .primary file that matches it.
+func TestCrashBetweenTwoWrites(t *testing.T) {
+	for name, change := range map[string]func(r shardstate.Record) shardstate.Record{
+		"the floor is seen again": func(r shardstate.Record) shardstate.Record {
+			r.Floor.Seen = r.Floor.Seen.Add(time.Hour)
+			return r
+		},
+		"a ban is lifted": func(r shardstate.Record) shardstate.Record {
+			r.Bans.Replace(r.Floor.Seen.Add(time.Second), nil)
+			return r
+		},
+		"FORGET": func(r shardstate.Record) shardstate.Record {
+			r.Generation++
+			return r.ApplyForget(r.Floor.Seen.Add(time.Second))
+		},
+	} {
+		for _, unwritten := range [][]string{{mainSuffix}, {mainSuffix, primarySuffix}} {
+			before := load(lay(t, allFiles))
+			before.Primary.Since = before.Floor.Seen.Add(-time.Hour) // The primary has long been idle.
+			path := save(t, lay(t, nil), change(before))
+			want := load(path)
+			for _, suffix := range unwritten {
+				try.Must(t, os.WriteFile(path+suffix, []byte(allFiles[suffix]), 0o600))
+			}
+			if got, warnings := loadWithWarnings(t, path); describe(got) != describe(want) || warnings != "" {
+				t.Errorf("%s, with the old files %q: got\n%s%swant\n%s", name, unwritten, describe(got), warnings, describe(want))
+			}
+		}
+	}
+}
+
+// Another process saves a later sighting of the floor after each file that this process reads.
+func TestLoadDuringSaves(t *testing.T) {
+	r := load(lay(t, allFiles))
+	path := save(t, lay(t, nil), r)
+	found := readAll(path, func(file string) ([]byte, error) {
+		text, err := readText(file)
+		r.Floor.Seen = r.Floor.Seen.Add(time.Hour)
+		save(t, path, r)
+		return text, err
+	})
+	if got := found.decode(true); got.Primary != r.Primary || len(found.problems) > 0 {
+		t.Errorf("the last primary is %+v, with the problems %v", got.Primary, found.problems)
+	}
+}
+
+// Another server is elected, and the floor's last sighting stays, as when the clock was set back. The old .primary file would still match.
+func TestOutdatedPrimaryFileIsNeverUsed(t *testing.T) {
+	path := lay(t, allFiles)
+	r := load(path)
+	r.Primary.Set(r.Floor.Seen, shardstate.ElectedPrimary{WritableServerID: shardstate.WritableServerID{Host: "10.0.0.9:5432"}})
+	save(t, path, r)
+	try.Must(t, os.WriteFile(path+recordSuffix, []byte("damaged"), 0o600))
+	got, warnings := loadWithWarnings(t, path)
+	if got.Primary.Value.Host != "" || !strings.Contains(warnings, "the last primary's position is not known") {
+		t.Errorf("the last primary is %+v, with the warnings\n%s", got.Primary.Value, warnings)
+	}
+}
+
+// The .primary file has the only copy of the last primary until the .record file is written.
+func TestFailedSaveKeepsThePrimaryFile(t *testing.T) {
+	path := lay(t, allFiles)
+	r := load(path)
+	try.Must(t, os.Mkdir(path+recordSuffix, 0o700))
+	if _, err := (Disk{}).Save(path, r); err == nil {
+		t.Error("the record was written over a directory")
+	}
+	if got := load(path); got.Primary != r.Primary {
+		t.Errorf("the last primary is %+v", got.Primary)
+	}
+}
+
+func TestDamagedRecordCostsARunningProcessNothing(t *testing.T) {
+	r := load(lay(t, allFiles))
+	r.Floor.Seen = r.Floor.Seen.Add(time.Hour)
+	path := save(t, lay(t, nil), r)
+	try.Must(t, os.WriteFile(path+recordSuffix, []byte("damaged"), 0o600))
+	if got := load(save(t, path, r)); !shardstate.Equal(got, r) {
+		t.Errorf("the record\n%+v\nbecomes\n%+v", r, got)
+	}
+}
+
 func TestDeletedFilesStayDeleted(t *testing.T) {
 	path := save(t, lay(t, nil), load(lay(t, allFiles)))
+	try.Must(t, os.WriteFile(path+primarySuffix, []byte(allFiles[primarySuffix]), 0o600))
 	try.Must(t, os.Remove(path+NoticeSuffix))
 	if r := load(path); r.WebhookNotice != nil || r.FloorWithoutPeerClaims() != floor {
 		t.Errorf("without the notice: %+v", r)
 	}
 	try.Must(t, os.Remove(path))
-	if r := load(path); r.SystemID != 0 || r.Bans != nil {
+	if r := load(path); r.SystemID != 0 || r.Bans != nil || r.Primary.Value.Host != "" {
 		t.Errorf("without the state file: %+v", r)
 	}
 }
 
 func TestOneDamagedFileCostsNoFloor(t *testing.T) {
-	for _, p := range fileSpecs {
+	for _, p := range readableSpecs {
 		path := save(t, lay(t, nil), load(lay(t, allFiles)))
 		try.Must(t, os.WriteFile(path+p.suffix, []byte(`{"system_ident`), 0o600))
 		if r := load(path); r.FloorWithoutPeerClaims() != floor || len(r.Bans.Values()) != 1 {
@@ -211,6 +291,17 @@ func TestFrozenWriterHoldsNobodyUp(t *testing.T) {
 			t.Errorf("%+v", got)
 		}
 	})
+}
+
+func TestDamagedStateFileIsKnownByItsCompanion(t *testing.T) {
+	r := opened(t, format1)
+	for _, suffix := range []string{recordSuffix, primarySuffix} {
+		path := lay(t, map[string]string{mainSuffix: "damaged", suffix: ""})
+		save(t, path, shardstate.Record{}) // A shard saves before it knows anything.
+		if got := load(save(t, path, r)); got.FloorWithoutPeerClaims() != floor {
+			t.Errorf("beside state%s: %+v", suffix, got)
+		}
+	}
 }
 
 func TestStateReplacesOnlyAStateFile(t *testing.T) {

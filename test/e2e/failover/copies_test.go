@@ -2,10 +2,12 @@ package failover
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
 
+	"fencepost/actors/shard/shardstate"
 	"fencepost/soak/rig/pgcluster"
 	. "fencepost/test/e2e"
 )
@@ -77,11 +79,9 @@ func TestCloneIsUpFirst(t *testing.T) {
 	end := g.Value("SELECT (pg_current_wal_flush_lsn() - '0/0')::text")
 	Await(t, "the state file has the commits", func() bool {
 		g.Writes(primary)
-		var state struct {
-			Position string `json:"position"`
-		}
-		err := json.Unmarshal(stateText(g, ".primary"), &state)
-		return err == nil && state.Position != "" && g.Holds(primary, state.Position+" >= "+end)
+		var record shardstate.Record
+		err := json.Unmarshal(stateText(g, ".record"), &record)
+		return err == nil && g.Holds(primary, fmt.Sprint(record.Primary.Value.LSN, " >= ", end))
 	})
 	g.Pooler.Finish(t)
 	Must(t, primary.Stop(t.Context(), pgcluster.Fast))

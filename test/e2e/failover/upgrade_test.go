@@ -1,10 +1,9 @@
 package failover
 
 import (
-	"fmt"
-	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"fencepost/soak/rig/fetch"
 	"fencepost/soak/rig/pgcluster"
@@ -95,25 +94,6 @@ func TestUpgradeKeepsAccept(t *testing.T) {
 	u.By("a write of the old process", u.copied)(u.client.Where(true))
 }
 
-// A process of version 0.4.0 cannot be told. The operator hears so, and what it writes to the state file does not count.
-func TestUpgradeFromTheReleaseKeepsForget(t *testing.T) {
-	t.Parallel()
-	released, _ := ReleasedProgram(t, Release040)
-	u := newHeldUpgrade(t, released, stateFile(t))
-	console := u.Console()
-	defer console.Terminate()
-	said, err := console.Exchange(1, Query(forgetHint))
-	Must(t, err)
-	Mentions(t, "FORGET", said, fmt.Sprint("process ", u.old.PID()))
-	Await(t, "the record has the FORGET", func() bool { return strings.Contains(string(stateText(u.Group, ".record")), `"withdrawn"`) })
-	Must(t, u.next.Kill())
-	Must(t, u.primary.Stop(t.Context(), pgcluster.Fast))
-	Await(t, "the old process has saved its choice", func() bool { return strings.Contains(string(stateText(u.Group, ".primary")), u.copied.Addr()) })
-	Must(t, u.primary.Start(t.Context()))
-	u.startAfterKill()
-	passesOver(u.Group, u.copied)
-}
-
 // The new process needs no FORGET for hosts of its own, but whoever runs one hears of the process that still serves the old cluster.
 func TestUpgradeToAnotherCluster(t *testing.T) {
 	t.Parallel()
@@ -154,30 +134,33 @@ func TestUpgradeWithoutStateFileKeepsTheFailover(t *testing.T) {
 	passesOver(g, deposed)
 }
 
-// Each release writes a state file that this version obeys, and obeys the one that this version writes.
+// The last release writes a state file that this version obeys, and obeys the one that this version writes.
 func TestStateFileGoesBothWays(t *testing.T) {
 	t.Parallel()
-	for _, release := range Releases {
-		t.Run(release, func(t *testing.T) {
-			t.Parallel()
-			g := StartGroup(t, Front{Standbys: 1, Shard: []string{stateFile(t)}})
-			released, _ := ReleasedProgram(t, release)
-			g.Settings.Program = released
-			g.Pooler = StartPooler(t, g.Settings)
-			g.Writes(g.Node)
-			deposed := bringBackDeposed(g)
-			g.Settings.Program = ""
-			restartPooler(g, `"timeline":2`)
-			passesOver(g, deposed)
-
-			Must(t, g.Node.Start(t.Context()))
-			g.Writes(g.Node)
-			g.Command(forgetHint)
-			g.Writes(g.Node)
-			Must(t, g.Node.Stop(t.Context(), pgcluster.Fast))
-			g.Settings.Program = released
-			restartPooler(g, `"generation":1,"timeline":2`)
-			passesOver(g, deposed)
-		})
+	g := StartGroup(t, Front{Standbys: 1, Shard: []string{stateFile(t)}})
+	released, _ := ReleasedProgram(t, fetch.LastRelease)
+	knowsLastPrimary := func() {
+		t.Helper()
+		g.Logs("shard: state file read")
+		Same(t, "warnings about the last primary", len(g.Pooler.Lines(time.Time{}, "the last primary's position is not known")), 0)
 	}
+	g.Settings.Program = released
+	g.Pooler = StartPooler(t, g.Settings)
+	g.Writes(g.Node)
+	deposed := bringBackDeposed(g)
+	g.Settings.Program = ""
+	restartPooler(g, `"timeline":2`)
+	passesOver(g, deposed)
+	knowsLastPrimary()
+
+	Must(t, g.Node.Start(t.Context()))
+	g.Writes(g.Node)
+	g.Command(forgetHint)
+	g.Writes(g.Node)
+	Must(t, g.Node.Stop(t.Context(), pgcluster.Fast))
+	Same(t, "the .primary file", string(stateText(g, ".primary")), "")
+	g.Settings.Program = released
+	restartPooler(g, `"generation":1,"timeline":2`)
+	passesOver(g, deposed)
+	knowsLastPrimary()
 }
