@@ -49,7 +49,7 @@ func TestCheckupWarnsOfAnUnusableStateFile(t *testing.T) {
 func TestCheckupLeavesAStateFileThatHangs(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "main.state")
-	try.Must(t, os.WriteFile(path+".primary", nil, 0o600)) // It marks the pipe as a state file.
+	try.Must(t, os.WriteFile(path+".record", nil, 0o600)) // It marks the pipe as a state file.
 	try.Must(t, syscall.Mkfifo(path, 0o600))
 	silentWriter, err := os.OpenFile(path, os.O_RDWR, 0)
 	try.Must(t, err)

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/soak/rig/fetch"
 	"fencepost/soak/rig/pgcluster"
 	processes "fencepost/soak/rig/program"
 	. "fencepost/test/e2e"
@@ -61,7 +60,7 @@ func TestUpgradeKeepsForget(t *testing.T) {
 			t.Parallel()
 			var oldProgram string
 			if variant == "last release" {
-				oldProgram, _ = ReleasedProgram(t, fetch.LastRelease)
+				oldProgram, _ = ReleasedProgram(t)
 			}
 			hasStateFile := variant == "state file" || variant == "last release"
 			var shard []string
@@ -138,7 +137,7 @@ func TestUpgradeWithoutStateFileKeepsTheFailover(t *testing.T) {
 func TestStateFileGoesBothWays(t *testing.T) {
 	t.Parallel()
 	g := StartGroup(t, Front{Standbys: 1, Shard: []string{stateFile(t)}})
-	released, _ := ReleasedProgram(t, fetch.LastRelease)
+	released, _ := ReleasedProgram(t)
 	knowsLastPrimary := func() {
 		t.Helper()
 		g.Logs("shard: state file read")
