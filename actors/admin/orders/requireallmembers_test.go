@@ -79,3 +79,13 @@ func TestMissingNamesakeIsExplained(t *testing.T) {
 		t.Errorf("the detail is %q", got)
 	}
 }
+
+func TestWithoutDoesNotExcuseATooOldMember(t *testing.T) {
+	r := newRoster(&cluster.Description{Size: 2, Members: []cluster.MemberRow{
+		{Member: "a"},
+		{Member: "b", State: cluster.Dead, Version: "0.6.0", IsTooOld: true},
+	}})
+	if err := r.checkNoneMissing([]string{"b"}); err == nil || !strings.Contains(err.Error(), "b runs version 0.6.0, which is too old") {
+		t.Error(err)
+	}
+}
