@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"unicode/utf8"
 
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
@@ -19,7 +18,8 @@ var (
 		"save the file as text in UTF-8")
 	errStrayCR   = errors.New("there is a carriage return (CR) inside the line: remove it, or save the file with LF or CRLF line ends")
 	errStrayMark = errors.New("there is an invisible byte order mark (U+FEFF), as when files are joined: remove it, or type the line again")
-	errDamaged   = errors.New("the file is in UTF-16, and is cut off or damaged here: correct the line, and save the file as UTF-8")
+	errDamaged   = errors.New("the file is in UTF-16, but is cut off, damaged or continued in another encoding here: " +
+		"correct the line, and save the file as UTF-8")
 )
 
 // Read reads a file through ReadOrUseRootCache, and returns the contents as Decode converts them. Errors are *fs.PathError.
@@ -49,11 +49,18 @@ func ToUTF8(data []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The decoder writes U+FFFD in place of damaged UTF-16. In text that it has only copied, U+FFFD is an ordinary character, which
-	// "fencepost import" and encoding/json can write.
-	wasCopied := bytes.HasSuffix(data, text)
-	if before, _, isReplaced := bytes.Cut(text, []byte(string(utf8.RuneError))); isReplaced && !wasCopied {
-		return nil, atLine(bytes.Count(before, []byte("\n"))+1, errDamaged)
+	// Text that was only copied is not UTF-16. U+FFFD is then an ordinary character, which "fencepost import" and encoding/json can write.
+	if bytes.HasSuffix(data, text) {
+		return text, nil
+	}
+	// The decoder writes U+FFFD in place of damaged UTF-16. U+FFFE is the mark of an appended file with the other byte order.
+	damagedAt := bytes.IndexAny(text, "\ufffd\ufffe")
+	// A line that a shell has appended in UTF-8 is decoded as other characters, and its LF disappears in the last of them.
+	if damagedAt < 0 && bytes.HasSuffix(data, []byte("\n")) && !bytes.HasSuffix(text, []byte("\n")) {
+		damagedAt = len(text)
+	}
+	if damagedAt >= 0 {
+		return nil, atLine(bytes.Count(text[:damagedAt], []byte("\n"))+1, errDamaged)
 	}
 	return text, nil
 }
