@@ -340,6 +340,5 @@ func (f *fleet) tick(ctx actor.Context, now time.Time, msg *tick) {
 	for _, problem := range f.roster.twins(now) {
 		f.journal.note(zerolog.ErrorLevel, problem, "")
 	}
-	f.reportTooOldMembers()
 	f.arm(now)
 }

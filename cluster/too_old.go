@@ -5,8 +5,6 @@ import (
 	"regexp"
 	"slices"
 	"time"
-
-	"github.com/rs/zerolog"
 )
 
 // This file handles members whose version is too old for this one (docs/dev/decisions/0129-a-fleet-spans-two-versions.md). Such a member
@@ -32,26 +30,19 @@ func (f *fleet) tooOldMemberSeen(now time.Time, at node, announced meta) {
 		return
 	}
 	m, _ := f.roster.seen(now, at, announced)
+	if !m.runsTooOld {
+		f.cfg.Log.Error().Str("member", m.Member).Stringer("addr", at.addr).Str("version", m.Version).Str("oldest_version", OldestPeerVersion).
+			Msg("fleet: member too old")
+	}
 	m.state = Dead
 	m.runsTooOld = true
-	f.reportTooOldMembers()
 	f.recount()
-}
-
-func (f *fleet) reportTooOldMembers() {
-	for _, m := range f.roster.tooOldMembers() {
-		f.journal.note(zerolog.ErrorLevel, f.tooOldText(m), "")
-	}
 }
 
 // refuseTooOldMember answers a request of a member that is too old. That member shows the error to whoever gave a command there. If it
 // asked for the settings, it reads only the rows.
 func (f *fleet) refuseTooOldMember(m *member, request uint64) {
-	text := f.tooOldText(m)
-	f.respond(&servedRequest{from: m, request: request}, &OperationDone{Err: text, Rows: [][]string{{"version", text}}})
-}
-
-func (f *fleet) tooOldText(m *member) string {
-	return fmt.Sprintf("member %s is too old for this fleet: it runs %s, and %s needs %s or later; upgrade it or stop it",
+	text := fmt.Sprintf("member %s is too old for this fleet: it runs %s, and %s needs %s or later; upgrade it or stop it",
 		m.Member, m.Version, f.cfg.Version, OldestPeerVersion)
+	f.respond(&servedRequest{from: m, request: request}, &OperationDone{Err: text, Rows: [][]string{{"version", text}}})
 }

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"strings"
 	"testing"
 	"time"
 
@@ -54,8 +55,8 @@ func TestTooOldMemberCountsAsMissing(t *testing.T) {
 		expect("after its join", Dead, true)
 		time.Sleep(rememberGone + membership.EntryTTL)
 		expect("after hours", Dead, true)
-		if _, ok := p.problem("member old is too old for this fleet: it runs 0.6.0-dev"); !ok {
-			t.Errorf("%+v", p.describe().Problems)
+		if logged := p.logs.String(); strings.Count(logged, "fleet: member too old") != 1 {
+			t.Error(logged)
 		}
 		if answers := p.operate("ANY", time.Second); len(answers) != 1 {
 			t.Errorf("it was asked: %+v", answers)

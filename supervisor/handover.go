@@ -95,7 +95,7 @@ func checkPredecessorTakesRequests(f *config.Fencepost) error {
 	names, err := socketsWithPrefix(offerPath(f) + ".")
 	canTell := knowsPeers && err == nil
 	if canTell && !slices.ContainsFunc(names, hasKnownSuffix) {
-		return errors.New("the running process is too old, or the name of unix_socket_dir is too long: stop that process, and then start this one")
+		return errors.New("the running process is too old, or its unix_socket_dir is longer than 77 bytes: stop that process, and then start this one")
 	}
 	return nil
 }

@@ -55,6 +55,7 @@ var sentences = map[string][]string{
 	"probe is late":                     {"$host is slow to answer its monitor"},
 
 	"fleet: member joined":              {"member $member at $addr has joined the fleet"},
+	"fleet: member too old":             {"member $member at $addr runs $version, which is too old for this fleet: upgrade it to $oldest_version or later, or stop it"},
 	"fleet: member gone":                {"member $member at $addr is gone ($state)"},
 	"fleet: ready":                      {"the wait for the fleet is over; members alive: $members"},
 	"fleet: problem":                    {"$meaning: $detail", "$problem: $detail", "$problem"},

@@ -124,6 +124,9 @@ func findFleetNameMismatch(c *ruleRun) {
 	c.addFleetSplitDetails(f, cluster.CauseFleetNameMismatch)
 }
 
+// tooOldKey begins as an outsider's key does, so that the old members too show the finding without the names of its witnesses.
+const tooOldKey = outsiderKeyPrefix + "version"
+
 // findTooOldMembers names the members whose version is too old. The finding is sent to the fleet, so that those members show it too.
 func findTooOldMembers(c *ruleRun) {
 	names := membersWhere(c.Fleet, func(m *cluster.MemberRow) bool { return m.IsTooOld })
@@ -131,11 +134,11 @@ func findTooOldMembers(c *ruleRun) {
 		return
 	}
 	f := c.addFinding(UrgencyFailoverAtRisk, SectionFleet, "", "The version of Fencepost on "+listNames(names)+" is too old for this fleet")
-	f.mergeKey = outsiderKeyPrefix + "version"
+	f.mergeKey = tooOldKey
 	f.affectedNames = names
 	f.addFact("The newest members work only beside version %s or later. An older member counts as missing, so it blocks SWITCHOVER and PAUSE FLEET, "+
 		"and it may miss a failover. It is running and may be serving clients, so do not DISMISS it.", cluster.OldestPeerVersion)
-	f.addStep("Upgrade Fencepost on %s, or stop it there.", listNames(names))
+	f.addStep("Upgrade Fencepost on %s to version %s or later, or stop it there.", listNames(names), cluster.OldestPeerVersion)
 }
 
 func findDuplicateMemberIDs(c *ruleRun) {

@@ -87,11 +87,11 @@ func groupSameFindings(members []memberReport) (groups [][]memberFinding) {
 func mergeSameFindings(alike []memberFinding, alive int) *Finding {
 	chosen := slices.MinFunc(alike, func(a, b memberFinding) int { return cmp.Compare(a.Urgency, b.Urgency) })
 	f := *chosen.Finding
-	if f.isAboutOutsider() {
-		f.consoleInstructions = outsiderConsoleInstructions
+	if f.isSeenByAllMembers || f.isAboutCrashes() || f.mergeKey == tooOldKey {
 		return &f
 	}
-	if f.isSeenByAllMembers || f.isAboutCrashes() {
+	if f.isAboutOutsider() {
+		f.consoleInstructions = outsiderConsoleInstructions
 		return &f
 	}
 	var names []string

@@ -136,6 +136,7 @@ func TestTooOldMembersAreNamedAndTold(t *testing.T) {
 			s.Fleet.Members[i].IsTooOld = true
 		}
 		has(t, headlinesOf(s), "warning: The version of Fencepost on "+names, "is too old", "!no answer", "!cut off")
+		has(t, fmt.Sprint(Diagnose(s).Consoles), "!cannot join")
 		has(t, string(SummarizeForFleet(s).Encode()), "is too old for this fleet", "0.7.0", `"NamesConsoles":true`)
 	}
 }
