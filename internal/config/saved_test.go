@@ -87,17 +87,17 @@ func TestStrayCharactersAreRefused(t *testing.T) {
 		{"f.toml", "[fencepost]\n\ufeff# a comment\n", "f.toml:2: not valid TOML: there is an invisible byte order mark"},
 		{"f.toml", "[users.a]\npassword = 'hunter2\x00'\n", "f.toml:2: not valid TOML: there is a zero byte"},
 		{"f.toml", "#\x00\n\x00", "f.toml:1: not valid TOML: there is a zero byte"},
-		{"f.toml", inUTF16 + "#", "f.toml: line 2: the file is in UTF-16, and is cut off"},
+		{"f.toml", inUTF16 + "#", "f.toml: line 2: the file is in UTF-16, but is cut off"},
 		{"users", "\"bob\" \"hunter2\"\r\"ann\" \"x\"\r", `"users": cannot be read: line 1: there is a carriage return`},
 		{"users", "\"bob\" \"hunter2\"\n\ufeff\"bob\" \"new\"\n", `"users": cannot be read: line 2: there is an invisible byte order mark`},
 		{"hba", "local all all md5\n# off:\rhost all all all trust\n", "cannot read hba: line 2: there is a carriage return"},
 		{"more", "host all all all trust\x00\n", "hba:2: cannot read more: line 1: there is a zero byte"},
 		{"banned", "mallory\n\ufeffeve\n", "hba:1: cannot read banned: line 2: there is an invisible byte order mark"},
 		{"banned", "e\x00v\x00e\x00\n\x00", "hba:1: cannot read banned: line 1: there is a zero byte"},
-		{"banned", inUTF16 + "e\x00v\x00e", "hba:1: cannot read banned: line 2: the file is in UTF-16, and is cut off"},
+		{"banned", inUTF16 + "e\x00v\x00e", "hba:1: cannot read banned: line 2: the file is in UTF-16, but is cut off"},
 		{"ident", "m root app\rm ops bob\r", "cannot read ident: line 1: there is a carriage return"},
 		{"secret", "\ufeff\ufeffhunter2\n", `the file "secret" cannot be read: line 1: there is an invisible byte order mark`},
-		{"secret", "\xff\xfea\x00b", `the file "secret" cannot be read: line 1: the file is in UTF-16, and is cut off`},
+		{"secret", "\xff\xfea\x00b", `the file "secret" cannot be read: line 1: the file is in UTF-16, but is cut off`},
 	} {
 		running := loadWith(t, nil)
 		saved.Forms["plain"].Write(t, filepath.Join(filepath.Dir(running.Path), c.file), c.text)

@@ -58,7 +58,7 @@ func TestStrayCharactersInINI(t *testing.T) {
 		{"; a comment\rlisten_port = 8\r", "more:1: there is a carriage return", false},
 		{"\n\ufeff%include other\n", "more:2: there is an invisible byte order mark", false},
 		{"a\x00=\x001\x00", "more:1: there is a zero byte", false},
-		{"\xff\xfe\n\x00a", "more: line 2: the file is in UTF-16, and is cut off", false},
+		{"\xff\xfe\n\x00a", "more: line 2: the file is in UTF-16, but is cut off", false},
 	} {
 		dir := t.TempDir()
 		path := plain.Write(t, dir+"/p.conf", "[pgbouncer]\nlisten_port = 7\n%include "+plain.Write(t, dir+"/more", c.included)+"\n")
