@@ -61,7 +61,7 @@ test: test-program ## the product's quick tests, and end-to-end tests of the mai
 	@$(call in_turn,-short,$(QUICK_PACKAGES))
 
 .PHONY: test-all
-test-all: ## all that CI checks, and what judges by the clock, on PostgreSQL 12 to 19 (as root, with micromamba); about an hour
+test-all: ## all that CI checks, the timed tests and short soaks, on PostgreSQL 12 to 19 (as root, with micromamba); about an hour
 	@scripts/test-all.sh
 
 # Past its limit of files, git stops looking for renames, and moved code would count as new. This adds to the caller's settings for git.

@@ -5,7 +5,7 @@ untimed_steps=(test-rest test-epoll test-drivers test-pam test-proxies test-hapr
 
 # These do not depend on real time. They run beside the other steps, whenever a processor has nothing else to do. The first three
 # builds fill caches for the steps, in the order in which those need them.
-background_builds=(releases-compile build-pam race-compile vet lint build-elsewhere)
+background_builds=(releases-compile build-pam race-compile vet lint)
 background_tests=(test-hasim test-parser)
 
 export RESULTS=$PWD/out/test/all

@@ -105,15 +105,23 @@ test-long: test-tools test-program ## the tests of all packages, on every versio
 # The packages whose tests do less with -short.
 SHORTENED = $(sort $(dir $(shell grep -rlF --include='*_test.go' --exclude-dir=out 'testing.Short()' .)))
 
-# These have run at their full length in make test, make race-actors or make test-hasim.
+# The tests of these packages are short soak runs. They test the soaks themselves, which are not shipped.
+SOAK_FOLDERS := soak/cancelrace soak/load soak/matrix
+SOAK_PACKAGES := $(SOAK_FOLDERS:%=./%/...)
+
+# These run at their full length in make test, make race-actors, make test-hasim or make test-soaks.
 import_paths = $(shell $(GO) list $(1))
 RUN_ELSEWHERE = $(filter-out $(call import_paths,$(SHORTENED)),$(call import_paths,$(QUICK_PACKAGES))) \
-	$(call import_paths,$(RACE_PACKAGES) ./test/hasim)
+	$(call import_paths,$(RACE_PACKAGES) ./test/hasim $(SOAK_PACKAGES))
 
 # This is the part of test-long that no other step of test-all runs.
 .PHONY: test-rest
 test-rest: test-tools test-program
 	@export FENCEPOST_WORLD_FULL=1; $(call in_turn,,$(filter-out $(RUN_ELSEWHERE),$(call import_paths,./...)),$(DRIVERS))
+
+.PHONY: test-soaks
+test-soaks: test-tools test-program ## short runs of the soaks, which test the soaks themselves
+	@export FENCEPOST_WORLD_FULL=1; $(call in_turn,,$(SOAK_PACKAGES))
 
 # These check that each test has passed in one of the steps whose records are in the folder RESULTS (scripts/checks.sh).
 RESULTS ?= out/test/all
@@ -125,7 +133,7 @@ audit:
 
 .PHONY: audit-untimed
 audit-untimed:
-	@$(AUDIT) -except '^$(call alternatives,$(TIMED))$$'
+	@$(AUDIT) -except '^($(subst $() ,|,$(SOAK_FOLDERS)))[ /]| $(call alternatives,$(TIMED))$$'
 
 .PHONY: test-hasim
 test-hasim: test-program ## the simulated failovers, which need no server and do not depend on real time
@@ -246,7 +254,12 @@ race: test-tools ## all tests under the race detector (cgo, so gcc)
 	@scripts/install.sh gcc
 	CGO_ENABLED=1 $(GO) test -race -timeout 20m -p 1 ./...
 
-RACE_PACKAGES := ./actors/... ./cluster/... ./internal/catalog/catalogcache/... ./internal/eventloop/... ./internal/supervision/... ./supervisor/...
+# The package cluster takes longest, so it comes first.
+RACE_FOLDERS := ./cluster/... ./actors/... ./internal/catalog/catalogcache/... ./internal/eventloop/... ./internal/supervision/... ./supervisor/...
+
+# A package that imports none of these has no actor, lock or goroutine. The race detector would only make its tests several times slower.
+CONCURRENT_IMPORTS := sync|sync/atomic|fencepost/internal/(guard|eventloop)|github.com/asynkron/protoactor-go/actor
+RACE_PACKAGES = $(shell $(GO) list -f '{{.ImportPath}} {{join .Imports " "}}' $(RACE_FOLDERS) | grep -E ' ($(CONCURRENT_IMPORTS))( |$$)' | cut -d' ' -f1)
 
 # This only fills the build cache for race-actors.
 .PHONY: race-compile
@@ -257,10 +270,10 @@ race-compile:
 race-actors: test-program ## the actors and the other packages whose state several goroutines share, under the race detector
 	$(call servers)
 	@scripts/install.sh gcc
-	@export CGO_ENABLED=1; $(call in_turn,-race,$(RACE_PACKAGES))
+	@export CGO_ENABLED=1 GORACE=atexit_sleep_ms=0; $(call in_turn,-race,$(RACE_PACKAGES))
 
 .PHONY: race-timed
 race-timed: test-program ## the timed tests of those packages under the race detector; run nothing beside them
 	$(call servers)
 	@scripts/install.sh gcc
-	@export CGO_ENABLED=1; $(GO_TEST) -race -p 1 -run '^Test$(TIMED)' $(filter $(RACE_PACKAGES:...=%),$(call packages_with,$(TIMED))) $(TALLY)
+	@export CGO_ENABLED=1; $(GO_TEST) -race -p 1 -run '^Test$(TIMED)' $(filter $(RACE_FOLDERS:...=%),$(call packages_with,$(TIMED))) $(TALLY)

@@ -18,7 +18,7 @@ type results struct {
 }
 
 // audit checks that each test function in the tree has passed in one of the runs, and so has each subtest that another run skipped.
-// The list names the exceptions. Unless excused is nil, the functions whose names it matches need not have run either.
+// The list names the exceptions. Unless excused is nil, the functions whose folder and name it matches need not have run either.
 func audit(runs io.Reader, out io.Writer, tree fs.FS, listFile string, excused *regexp.Regexp) error {
 	list, err := readList(tree, listFile)
 	if err != nil {
@@ -33,7 +33,7 @@ func audit(runs io.Reader, out io.Writer, tree fs.FS, listFile string, excused *
 		return err
 	}
 
-	var problems []string
+	var problems, leftOut []string
 	for _, e := range list {
 		if e.message == "" && !slices.Contains(functions, e.test.function()) {
 			problems = append(problems, fmt.Sprintf("%s is listed, but there is no such test", e.test))
@@ -41,11 +41,11 @@ func audit(runs io.Reader, out io.Writer, tree fs.FS, listFile string, excused *
 	}
 	for _, t := range r.missing(functions) {
 		if e, ok := list.find(t, r.skipped[t]); ok {
-			fmt.Fprintf(out, "left out: %s (%s)\n", t, e.runBy)
+			leftOut = append(leftOut, fmt.Sprintf("%s (%s)", t, e.runBy))
 			continue
 		}
-		if excused != nil && excused.MatchString(t.function().name) {
-			fmt.Fprintf(out, "left out: %s (matches %s)\n", t, excused)
+		if excused != nil && excused.MatchString(t.function().String()) {
+			leftOut = append(leftOut, fmt.Sprintf("%s (matches %s)", t, excused))
 			continue
 		}
 		problems = append(problems, strings.TrimSpace(fmt.Sprintf("%s has not passed in any run\n%s", t, r.skipped[t])))
@@ -54,6 +54,9 @@ func audit(runs io.Reader, out io.Writer, tree fs.FS, listFile string, excused *
 	fmt.Fprintf(out, "%d of %d test functions have passed\n", len(functions)-len(notPassed), len(functions))
 	if len(problems) > 0 {
 		return fmt.Errorf("make these tests run and pass, or correct %s (%d in all):\n%s", listFile, len(problems), strings.Join(problems, "\n"))
+	}
+	for _, line := range leftOut { // After a failure, these lines would bury it.
+		fmt.Fprintln(out, "left out:", line)
 	}
 	return nil
 }

@@ -14,7 +14,7 @@ func main() {
 	verbose := flag.Bool("v", false, "print the output of every test")
 	list := flag.String("audit", "", "fail if a test below this folder has not passed and is not in the named `list`")
 	var excused *regexp.Regexp
-	flag.Func("except", "with -audit, excuse the test functions whose names match this `expression` too", func(expression string) (err error) {
+	flag.Func("except", "with -audit, also excuse each test whose folder, a space and its name match this `expression`", func(expression string) (err error) {
 		excused, err = regexp.Compile(expression)
 		return err
 	})

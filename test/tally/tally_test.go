@@ -110,7 +110,7 @@ func TestAudit(t *testing.T) {
 func TestAuditExcusesOnlyTheTimedTests(t *testing.T) {
 	source := "func TestTimedA(t *testing.T) {}\nfunc TestB(t *testing.T) {}\n"
 	tree := fstest.MapFS{"a/a_test.go": {Data: []byte(source)}, "list": {}}
-	timed := regexp.MustCompile("^TestTimed")
+	timed := regexp.MustCompile(" TestTimed")
 	for name, c := range map[string]struct {
 		events  []string
 		excused *regexp.Regexp
