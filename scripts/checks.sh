@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # The steps that .ci/run and scripts/test-all.sh share. Both read this file in the repository's folder, with set -euo pipefail.
 
-untimed_steps=(test-rest test-epoll test-drivers test-pam test-proxies test-haproxy race-actors)
+untimed_steps=(test-rest test-twins test-epoll test-drivers test-pam test-proxies test-haproxy race-actors)
 
 # These do not depend on real time. They run beside the other steps, whenever a processor has nothing else to do. The first three
 # builds fill caches for the steps, in the order in which those need them.

@@ -8,6 +8,9 @@ HISTORIES ?= 10000
 SCRIPTS ?= 10000
 FIRST ?= 0
 
+# CI sets this to -short, so that make test-hasim and make test-twins play fewer histories and scripts.
+FEWER_CASES ?=
+
 # EVENT_LOOP=epoll, aio or io_uring: every Fencepost that a test, the twins or a soak starts runs on it. One that cannot is a failure.
 ifdef EVENT_LOOP
 export FENCEPOST_E2E_LOOP := $(EVENT_LOOP)
@@ -109,10 +112,10 @@ SHORTENED = $(sort $(dir $(shell grep -rlF --include='*_test.go' --exclude-dir=o
 SOAK_FOLDERS := soak/cancelrace soak/load soak/matrix
 SOAK_PACKAGES := $(SOAK_FOLDERS:%=./%/...)
 
-# These run at their full length in make test, make race-actors, make test-hasim or make test-soaks.
+# These run in make test, make race-actors or targets of their own.
 import_paths = $(shell $(GO) list $(1))
 RUN_ELSEWHERE = $(filter-out $(call import_paths,$(SHORTENED)),$(call import_paths,$(QUICK_PACKAGES))) \
-	$(call import_paths,$(RACE_PACKAGES) ./test/hasim $(SOAK_PACKAGES))
+	$(call import_paths,$(RACE_PACKAGES) ./test/hasim ./test/twins $(SOAK_PACKAGES))
 
 # This is the part of test-long that no other step of test-all runs.
 .PHONY: test-rest
@@ -137,7 +140,11 @@ audit-untimed:
 
 .PHONY: test-hasim
 test-hasim: test-program ## the simulated failovers, which need no server and do not depend on real time
-	@$(GO_TEST) ./test/hasim $(TALLY)
+	@$(GO_TEST) $(FEWER_CASES) ./test/hasim $(TALLY)
+
+.PHONY: test-twins
+test-twins: test-tools test-program ## a few hundred random scripts, directly and through Fencepost
+	@$(GO_TEST) $(FEWER_CASES) ./test/twins $(TALLY)
 
 # This only builds the last release, for the tests that run it.
 .PHONY: releases-compile
