@@ -6,7 +6,7 @@ untimed_steps=(test-rest test-twins test-epoll test-drivers test-pam test-proxie
 # These do not depend on real time. They run beside the other steps, whenever a processor has nothing else to do. The first three
 # builds fill caches for the steps, in the order in which those need them.
 background_builds=(releases-compile build-pam race-compile vet lint)
-background_tests=(test-hasim test-parser)
+background_tests=(test-hasim)
 
 export RESULTS=$PWD/out/test/all
 export STEP_TIMES=$RESULTS/steps.times

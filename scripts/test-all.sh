@@ -5,6 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/checks.sh
 
+background_tests+=(test-parser)
 begin_checks
 run_steps 'make test'
 run_untimed_steps

@@ -8,7 +8,7 @@ HISTORIES ?= 10000
 SCRIPTS ?= 10000
 FIRST ?= 0
 
-# CI sets this to -short, so that make test-hasim and make test-twins play fewer histories and scripts.
+# CI sets this to -short. The random tests then play fewer cases, and the drivers meet only the versions that their tests name.
 FEWER_CASES ?=
 
 # EVENT_LOOP=epoll, aio or io_uring: every Fencepost that a test, the twins or a soak starts runs on it. One that cannot is a failure.
@@ -112,6 +112,9 @@ SHORTENED = $(sort $(dir $(shell grep -rlF --include='*_test.go' --exclude-dir=o
 SOAK_FOLDERS := soak/cancelrace soak/load soak/matrix
 SOAK_PACKAGES := $(SOAK_FOLDERS:%=./%/...)
 
+# CI leaves the tests of these folders to make test-all.
+NOT_IN_CI := $(SOAK_FOLDERS) test/parser
+
 # These run in make test, make race-actors or targets of their own.
 import_paths = $(shell $(GO) list $(1))
 RUN_ELSEWHERE = $(filter-out $(call import_paths,$(SHORTENED)),$(call import_paths,$(QUICK_PACKAGES))) \
@@ -136,7 +139,7 @@ audit:
 
 .PHONY: audit-untimed
 audit-untimed:
-	@$(AUDIT) -except '^($(subst $() ,|,$(SOAK_FOLDERS)))[ /]| $(call alternatives,$(TIMED))$$'
+	@$(AUDIT) -except '^($(subst $() ,|,$(NOT_IN_CI)))[ /]| $(call alternatives,$(TIMED))$$'
 
 .PHONY: test-hasim
 test-hasim: test-program ## the simulated failovers, which need no server and do not depend on real time
@@ -167,7 +170,7 @@ test-epoll: test-tools test-program ## a part of the end-to-end tests on epoll a
 .PHONY: test-drivers
 test-drivers: test-tools test-program ## every driver, JDBC, node-postgres, PDO, ODBC and Django too, against every version
 	@scripts/install.sh java node php django odbc partman
-	@FENCEPOST_E2E_FULL=1 $(GO_TEST) $(call only,$(DRIVERS)) $(TALLY)
+	@FENCEPOST_E2E_FULL=$(if $(FEWER_CASES),usual-versions,1) $(GO_TEST) $(call only,$(DRIVERS)) $(TALLY)
 
 .PHONY: test-random
 test-random: test-tools test-program ## only the tests with generated inputs: simulated histories, twin scripts and random runs of the pool
@@ -277,7 +280,7 @@ race-compile:
 race-actors: test-program ## the actors and the other packages whose state several goroutines share, under the race detector
 	$(call servers)
 	@scripts/install.sh gcc
-	@export CGO_ENABLED=1 GORACE=atexit_sleep_ms=0; $(call in_turn,-race,$(RACE_PACKAGES))
+	@export CGO_ENABLED=1 GORACE=atexit_sleep_ms=0; $(call in_turn,-race $(FEWER_CASES),$(RACE_PACKAGES))
 
 .PHONY: race-timed
 race-timed: test-program ## the timed tests of those packages under the race detector; run nothing beside them

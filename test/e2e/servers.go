@@ -30,8 +30,11 @@ const (
 	MD5Users   = "md5_users"
 )
 
-// Full asks for the whole matrix: every driver against every version.
+// Full asks for every driver, and for the longer form of each test.
 var Full = os.Getenv("FENCEPOST_E2E_FULL") != ""
+
+// EveryVersion asks for all versions of PostgreSQL, beyond those that a test names.
+var EveryVersion = Full && os.Getenv("FENCEPOST_E2E_FULL") != "usual-versions"
 
 // ConformingOff is the value "off" for standard_conforming_strings. If FENCEPOST_PG names a version that refuses it, it is "on".
 func ConformingOff() string {
@@ -157,14 +160,14 @@ func stopServers() {
 	}
 }
 
-// Versions returns the versions to test on, as far as they can be had: those named, and in a full run also all of pgcluster.Versions.
+// Versions returns the versions to test on, as far as they can be had: those named, and with EveryVersion also all of pgcluster.Versions.
 // With FENCEPOST_PG it returns only that one.
 func Versions(t testing.TB, named ...string) []string {
 	t.Helper()
 	if only := pgcluster.Override(); only != "" {
 		return []string{only}
 	}
-	if Full {
+	if EveryVersion {
 		named = slices.Compact(slices.Sorted(slices.Values(slices.Concat(pgcluster.Versions(), named))))
 	}
 	var here []string

@@ -42,7 +42,7 @@ func TestDriversCancel(t *testing.T) {
 			l := &Lab{T: t, Node: n, DB: db, Pooler: p}
 			cancelWithAll(t, l, Place{Name: "transaction", Addr: front.Addr(), Database: "transaction"}, front, cancellers)
 		})
-		if !Full && version != "14" && version != "18" {
+		if !EveryVersion && version != "14" && version != "18" {
 			continue
 		}
 		t.Run("unix sockets, PostgreSQL "+version, func(t *testing.T) {

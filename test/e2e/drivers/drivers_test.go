@@ -26,7 +26,7 @@ var drivers = []driver{{"psql", runPsql}, {"pgbench", runPgbench}, {"pgx", runPg
 func TestDrivers(t *testing.T) {
 	t.Parallel()
 	for _, version := range pgcluster.Versions() {
-		whole := version == "14" || version == "18" || Full
+		whole := version == "14" || version == "18" || EveryVersion
 		for _, d := range drivers {
 			t.Run(d.name+" on PostgreSQL "+version, func(t *testing.T) {
 				t.Parallel()
