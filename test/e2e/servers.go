@@ -69,7 +69,7 @@ func runTests(m *testing.M) int {
 	_ = os.Unsetenv("GOGC") // make sets it for this process; Fencepost chooses its own
 	// Debian's /usr/bin/psql and pgbench are a Perl script that looks for these.
 	if found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/pgbench"); len(found) > 0 {
-		os.Setenv("PATH", filepath.Dir(found[len(found)-1])+":"+os.Getenv("PATH"))
+		_ = os.Setenv("PATH", filepath.Dir(found[len(found)-1])+":"+os.Getenv("PATH"))
 	}
 	// Tests often wait for a server or a clock, so a few keep a processor busy. More of them would only slow each other down.
 	if err := flag.Set("test.parallel", strconv.Itoa(3*runtime.GOMAXPROCS(0))); err != nil { // the command line comes behind it
