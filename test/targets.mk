@@ -137,8 +137,8 @@ AUDIT = cat $(RESULTS)/*.json | out/test/tally -audit test/left-out.txt
 audit:
 	@$(AUDIT)
 
-.PHONY: audit-untimed
-audit-untimed:
+.PHONY: audit-ci
+audit-ci:
 	@$(AUDIT) -except '^($(subst $() ,|,$(NOT_IN_CI)))[ /]| $(call alternatives,$(TIMED))$$'
 
 .PHONY: test-hasim
