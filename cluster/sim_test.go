@@ -28,7 +28,7 @@ func TestFleetSpreadsEvidence(t *testing.T) {
 	}{{3, 0, 20 * time.Millisecond, 250 * time.Millisecond}, {10, 0, 20 * time.Millisecond, 250 * time.Millisecond},
 		{30, 0, 20 * time.Millisecond, 250 * time.Millisecond}, {10, 0.3, 20 * time.Millisecond, 500 * time.Millisecond},
 		{50, 0.1, 20 * time.Millisecond, 400 * time.Millisecond}} {
-		if testing.Short() && c.members > 10 {
+		if testing.Short() && c.members > 10 { // The large fleets take most of this test's time.
 			continue
 		}
 		t.Run(fmt.Sprintf("%d members loss %v", c.members, c.loss), func(t *testing.T) {
@@ -88,7 +88,7 @@ func TestFleetSpreadsEvidence(t *testing.T) {
 // TestPartitionHeals: after 5 minutes apart the fleet is whole again within 15 s, and everybody knows what the others saw.
 func TestPartitionHeals(t *testing.T) {
 	for _, c := range []struct{ members, left int }{{3, 1}, {10, 4}, {30, 15}} {
-		if testing.Short() && c.members > 10 {
+		if testing.Short() && c.members > 10 { // The large fleets take most of this test's time.
 			continue
 		}
 		t.Run(fmt.Sprintf("%d of %d", c.left, c.members), func(t *testing.T) {
