@@ -20,7 +20,7 @@ setting() { render -s templates/settings.yaml "${@:2}" | sed -n "s/^ *$1 = //p";
 [ "$(setting on_promotion --set onPromotion=null)" = '' ]
 [ "$(setting on_promotion --set-string 'shard=on_promotion = "follow"')" = '"follow"' ]
 [ "$(setting max_lag_time --set-string 'shard=max_lag_time = "0s"')" = '"0s"' ]
-[ "$(setting tcp_keepcnt --set-string 'fencepost=tcp_keepcnt = 9')" = 9 ]
+[ "$(setting quick_pool_size --set-string 'fencepost=quick_pool_size = 9')" = 9 ]
 [ "$(setting quick_pool_size --set-string 'fencepost=tcp_keepcnt = 9')" = 2 ]
 render --set persistence.whenDeleted=null | diff $manifests -
 render --set persistence.whenDeleted=Delete >$lab/with-deleted-volumes.yaml

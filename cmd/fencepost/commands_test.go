@@ -66,8 +66,7 @@ func TestFirstMinutes(t *testing.T) {
 	}
 }
 
-// The file that init writes needs no advice. Without its on_promotion, check recommends the setting and still succeeds.
-func TestCheckRecommendsWhatInitWrites(t *testing.T) {
+func TestInitsFileNeedsNoAdvice(t *testing.T) {
 	t.Parallel()
 	path := t.TempDir() + "/f.toml"
 	run := func(args ...string) string {
@@ -83,22 +82,6 @@ func TestCheckRecommendsWhatInitWrites(t *testing.T) {
 	run("init", path, "--hosts", "a,b", "--user", "app", "--password", "p")
 	if out := run("check", path); strings.Contains(out, "advice") {
 		t.Errorf("advice on the file of init:\n%s", out)
-	}
-
-	written, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	before, after, found := strings.Cut(string(written), "on_promotion = \"hold\"\n")
-	if !found {
-		t.Fatalf("init does not write hold:\n%s", written)
-	}
-	if err := os.WriteFile(path, []byte(before+after), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	out := run("check", path)
-	if !strings.Contains(out, "no problems") || !strings.Contains(out, `advice: shards.main.on_promotion: is not set; "hold" is recommended`) {
-		t.Errorf("without on_promotion:\n%s", out)
 	}
 }
 

@@ -5,41 +5,8 @@ import (
 	"testing"
 )
 
-const waitsLong = "[fencepost]\nfailover_max_reconnect = '2m'\n"
-
-func TestAdviceOnMaxReconnect(t *testing.T) {
-	const shard = "[users.app]\npassword = 'p'\n[databases.app]\nshard = 'main'\n[shards.main]\non_promotion = 'hold'\nstate_file = ''\n"
-	checkAdvice(t, shard+"hosts = ['a', 'b']", "[fencepost.failover_max_reconnect]")
-	checkAdvice(t, shard+"hosts = ['a']", "[]")
-	checkAdvice(t, waitsLong+shard+"hosts = ['a', 'b']", "[]")
-	checkAdvice(t, "[fencepost]\nfailover_enabled = false\n"+shard+"hosts = ['a', 'b']", "[]")
-}
-
-func TestAdviceOnPromotion(t *testing.T) {
-	const (
-		shard    = "[users.app]\npassword = 'p'\n[databases.app]\nshard = 'main'\n[shards.main]\nstate_file = 'main.state'\n"
-		database = "[users.app]\npassword = 'p'\n[databases.app]\n"
-		advised  = "[shards.main.on_promotion]"
-		silent   = "[]"
-	)
-	for _, c := range []struct{ text, want string }{
-		{shard + `hosts = ["a", "b"]`, advised},
-		{shard + `sources = ["patroni+http://a:8008"]`, advised},
-		{shard + `hosts = [{ addr = "a", role = "primary" }, { addr = "b", role = "primary" }]`, advised},
-		{database + `hosts = ["a", "b"]`, "[databases.app.hosts]"},
-		{shard + "hosts = ['a', 'b']\non_promotion = 'follow'", silent},
-		{shard + "hosts = ['a', 'b']\non_promotion = 'hold'", silent},
-		{shard + `hosts = ["a"]`, silent},
-		{shard + `hosts = ["a", { addr = "b", role = "replica" }]`, silent},
-		{shard + `hosts = [{ addr = "a", role = "primary" }, "b", "c"]`, silent},
-		{shard + `hosts = [{ addr = "a", role = "any" }, { addr = "b", role = "any" }]`, silent},
-	} {
-		checkAdvice(t, waitsLong+c.text, c.want)
-	}
-}
-
 func TestAdviceOnStateFile(t *testing.T) {
-	const shard = waitsLong + "[users.app]\npassword = 'p'\n[databases.app]\nshard = 'main'\n[shards.main]\non_promotion = 'hold'\n"
+	const shard = "[users.app]\npassword = 'p'\n[databases.app]\nshard = 'main'\n[shards.main]\n"
 	checkAdvice(t, shard+"hosts = ['a', 'b']", "[shards.main.state_file]")
 	checkAdvice(t, shard+"hosts = ['a', 'b']\nstate_file = ''", "[]")
 	checkAdvice(t, shard+"hosts = ['a']", "[]")

@@ -59,7 +59,7 @@ func TestDefaults(t *testing.T) {
 	want := Fencepost{
 		ListenAddr: "127.0.0.1", ListenPort: 6432, ListenBacklog: 4096, ProxyProtocolNetworks: []string{}, UnixSocketDir: "/tmp", UnixSocketMode: 0o777,
 		EventLoops: 1, EventLoop: LoopAuto, PoolMode: PoolTransaction, DefaultPoolSize: 20, MaxClientConn: 1000,
-		FailoverEnabled: true, FailoverMaxReconnect: 10 * time.Second, FailoverMaxRequest: 16384,
+		FailoverEnabled: true, FailoverMaxReconnect: 2 * time.Minute, FailoverMaxRequest: 16384,
 		QueryWaitTimeout: 120 * time.Second, ServerConnectTimeout: 15 * time.Second, ServerLoginRetry: 15 * time.Second,
 		ServerIdleTimeout: 600 * time.Second, ServerLifetime: 3600 * time.Second, ServerResetQuery: "DISCARD ALL", MaxPreparedStatements: 200, MaxPreparedBytes: 256 << 20,
 		SessionIsolation: IsolateAuto, CatalogInterval: 10 * time.Second, MaxCatalogBytes: 64 << 20, LastvalWait: 200 * time.Millisecond, Reads: ReadsPrimary, ReadsWait: 20 * time.Millisecond,
@@ -68,6 +68,7 @@ func TestDefaults(t *testing.T) {
 		AuthType: AuthSCRAM, AuthFileOldPasswords: true, AuthQuery: f.AuthQuery, SCRAMIterations: 4096, AdminUsers: []string{}, StatsUsers: []string{}, AdminHTTP: "127.0.0.1:6433", StatsPeriod: time.Minute, MetricsMaxPools: 200, TrackQueries: true, TraceWait: 100 * time.Millisecond,
 		Sigterm: SigtermDrain, LogLevel: LogInfo, LogFormat: LogAuto,
 		LogConnections: true, LogDisconnections: true, LogPoolerErrors: true, TCPKeepalive: true,
+		TCPKeepIdle: 30 * time.Second, TCPKeepIntvl: 10 * time.Second, TCPKeepCnt: 6,
 		ClientTLSMode: "disable", ClientTLSMoreCerts: []string{}, ClientTLSProtocols: "secure", ClientTLSCiphers: "default", ClientTLSCurve: "auto",
 		ServerTLSMode: "prefer", ServerChannelBinding: BindingPrefer, ServerTLSProtocols: "secure", ServerTLSCiphers: "default",
 		ReservePoolTimeout: 5 * time.Second, MaxPacketSize: 1<<31 - 1, AutodbIdleTimeout: time.Hour, ServerCheckIdle: true, ServerCheckDelay: 30 * time.Second, DNSMaxTTL: 15 * time.Second,

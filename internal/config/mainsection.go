@@ -77,9 +77,9 @@ type Fencepost struct {
 	// disconnected if its server connection is lost during a request or a transaction. Fencepost follows a new primary with
 	// either value. See docs/replay.md.
 	FailoverEnabled bool `group:"Lost server connections" key:"failover_enabled" default:"true" reload:"yes" compare:"behaviour"`
-	// How long a request that has lost its server connection waits for another one. Raise it if your failovers last longer.
+	// How long a request that has lost its server connection waits for another one, for example during a failover.
 	// query_wait_timeout and query_timeout also apply.
-	FailoverMaxReconnect time.Duration `key:"failover_max_reconnect" default:"10s" min:"1ms" max:"8760h" reload:"yes" compare:"none"`
+	FailoverMaxReconnect time.Duration `key:"failover_max_reconnect" default:"2m" min:"1ms" max:"8760h" reload:"yes" compare:"none"`
 	// Maximum size of a request or transaction that can be replayed. Each server connection keeps a copy of up to this size.
 	// Raise it if SHOW FAILOVERS reports the reason too_long.
 	FailoverMaxRequest int `key:"failover_max_request" default:"16384" min:"0" max:"1048576" unit:"bytes" reload:"yes" compare:"none"`
@@ -289,16 +289,17 @@ type Fencepost struct {
 	// Log the errors Fencepost itself sends to clients.
 	LogPoolerErrors bool `key:"log_pooler_errors" default:"true" reload:"yes" compare:"none"`
 
-	// Send TCP keepalive probes on idle client and server connections, to detect dead peers. Changes to the settings in this
-	// group apply only to new connections.
+	// Send TCP keepalive probes on idle client and server connections, to detect dead peers. With the defaults, a dead peer is
+	// detected in 90 s, and an idle connection survives a network outage of 45 s. Changes to the settings in this group apply
+	// only to new connections.
 	TCPKeepalive bool `group:"TCP" key:"tcp_keepalive" default:"true" reload:"yes" compare:"none"`
 	// Idle time before the first keepalive probe, in whole seconds. Lower it if a firewall drops idle connections. "0s" uses the
 	// system default for clients, and 15 s for servers.
-	TCPKeepIdle time.Duration `key:"tcp_keepidle" default:"0s" min:"0s" max:"9h" reload:"yes" compare:"none"`
+	TCPKeepIdle time.Duration `key:"tcp_keepidle" default:"30s" min:"0s" max:"9h" reload:"yes" compare:"none"`
 	// Time between keepalive probes, in whole seconds. "0s" uses the system default for clients, and 15 s for servers.
-	TCPKeepIntvl time.Duration `key:"tcp_keepintvl" default:"0s" min:"0s" max:"9h" reload:"yes" compare:"none"`
+	TCPKeepIntvl time.Duration `key:"tcp_keepintvl" default:"10s" min:"0s" max:"9h" reload:"yes" compare:"none"`
 	// Number of unanswered keepalive probes after which a connection is closed. 0 uses the system default for clients, and 9 for servers.
-	TCPKeepCnt int `key:"tcp_keepcnt" default:"0" min:"0" max:"127" unit:"probes" reload:"yes" compare:"none"`
+	TCPKeepCnt int `key:"tcp_keepcnt" default:"6" min:"0" max:"127" unit:"probes" reload:"yes" compare:"none"`
 	// How long sent data may remain unacknowledged before the connection is closed, in whole milliseconds (Linux). Set it to
 	// detect a broken network sooner. "0s" uses the system default.
 	TCPUserTimeout time.Duration `key:"tcp_user_timeout" default:"0s" min:"0s" max:"24h" reload:"yes" compare:"none"`

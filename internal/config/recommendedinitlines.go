@@ -2,18 +2,12 @@ package config
 
 import "strings"
 
-// These constants hold the settings that nearly everybody wants, but whose defaults stay as they were released. They are lines of TOML,
-// which "fencepost init" writes. "fencepost example" mentions those for the process and for a shard.
+// These constants hold the settings that nearly everybody wants. They are not defaults, because they save no write and can hurt some
+// applications. They are lines of TOML, which "fencepost init" writes. "fencepost example" mentions those for the process and for a shard.
 const (
 	// RecommendedProcessSettings belong in [fencepost].
 	RecommendedProcessSettings = `# Keep quick transactions running when slow ones fill a pool.
 quick_pool_size = 2
-# Let an interrupted request wait for a new primary as long as any other. Patroni and RDS can take a minute.
-failover_max_reconnect = "120s"
-# Detect a dead idle connection in a minute.
-tcp_keepidle = "30s"
-tcp_keepintvl = "10s"
-tcp_keepcnt = 3
 # At a shutdown, give open transactions, advisory locks and held cursors this long to finish.
 drain_timeout = "60s"
 `
@@ -27,9 +21,7 @@ drain_close_port = true
 `
 
 	// RecommendedShardSettings belong in each [shards.NAME].
-	RecommendedShardSettings = `# Make writes wait if a standby is promoted while the primary is running.
-on_promotion = "hold"
-# Standbys serve queries only if you set reads, or a client asks for one. Then skip a standby that lags more than this.
+	RecommendedShardSettings = `# Standbys serve queries only if you set reads, or a client asks for one. Then skip a standby that lags more than this.
 max_lag_time = "30s"
 `
 )

@@ -46,11 +46,11 @@ type Shard struct {
 	// What happens when two servers are writable on the same timeline. "sitting" keeps the current primary. "refuse" stops
 	// writes until only one server is writable.
 	OnTwoWriters TwoWriters `key:"on_two_writers" default:"sitting" reload:"yes" compare:"data"`
-	// What happens when a standby is promoted while the old primary is still writable. With "follow", writes move to the
-	// promoted server at once, and are lost if the promotion was a mistake. With "hold", writes wait until the old primary
-	// stops, a cluster manager names the promoted server, or an operator decides on the console: ACCEPT chooses the promoted
-	// server, and FORGET keeps the old primary. "hold" is recommended. See docs/two-primaries.md.
-	OnPromotion Promotion `key:"on_promotion" default:"follow" reload:"yes" compare:"data"`
+	// What happens when a standby is promoted while the old primary is still writable. With "hold", writes wait until the old
+	// primary stops, the promoted server becomes its standby again, a cluster manager names the promoted server, or an operator
+	// decides on the console: ACCEPT chooses the promoted server, and FORGET keeps the old primary. With "follow", writes move
+	// to the promoted server at once, and are lost if the promotion was a mistake. See docs/two-primaries.md.
+	OnPromotion Promotion `key:"on_promotion" default:"hold" reload:"yes" compare:"data"`
 
 	// How long Fencepost waits for a server that has stopped responding. If the primary is silent for this long, the shard's
 	// state becomes "unhealthy": connections stay open, but each is checked before a write. In the rare case that a second

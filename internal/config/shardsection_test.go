@@ -14,7 +14,7 @@ func TestShardDefaults(t *testing.T) {
 	c := load(t, rest)
 	want := Shard{
 		Name: "main", Hosts: []Host{{Addr: "127.0.0.1:5432", Role: RoleAuto}}, MonitorDBName: "postgres", RoleCheckInterval: time.Second,
-		EvidenceTTL: 3 * time.Second, OnTwoWriters: TwoWritersSitting, OnPromotion: PromotionFollow, UnhealthyAfter: 10 * time.Second, FailoverDisconnectRatio: 0.6,
+		EvidenceTTL: 3 * time.Second, OnTwoWriters: TwoWritersSitting, OnPromotion: PromotionHold, UnhealthyAfter: 10 * time.Second, FailoverDisconnectRatio: 0.6,
 		FailoverMinTime: 30 * time.Second, FailoverPolicy: FailoverHold, ConnectConcurrency: 8, StandbyBalance: BalanceLeastWaiting,
 		SourcePolicy: SourceObey, SourceTTL: 30 * time.Second,
 	}
@@ -36,7 +36,7 @@ func TestEveryShardSetting(t *testing.T) {
 	values := map[string]string{
 		"hosts":        `["a", { addr = "b", role = "auto" }, { addr = "c:1", role = "primary" }, { addr = "/d", role = "replica" }]`,
 		"monitor_user": `"m"`, "monitor_password": `"file:x"`, "monitor_dbname": `"d"`, "role_check_interval": `"100ms"`, "state_file": `"main.state"`,
-		"evidence_ttl": `"200ms"`, "system_identifier": `"18446744073709551615"`, "on_two_writers": `"refuse"`, "on_promotion": `"hold"`, "unhealthy_after": `"1s"`,
+		"evidence_ttl": `"200ms"`, "system_identifier": `"18446744073709551615"`, "on_two_writers": `"refuse"`, "on_promotion": `"follow"`, "unhealthy_after": `"1s"`,
 		"failover_disconnect_ratio": "0.25", "failover_min_time": `"2s"`, "failover_policy": `"refuse"`, "failover_warm": "3",
 		"sources": `["repmgr://a"]`, "source_policy": `"hint"`, "source_ttl": `"5s"`,
 		"connect_concurrency": "4", "standby_balance": `"random"`, "max_lag_time": `"5s"`, "max_lag_bytes": "16_777_216",
@@ -55,7 +55,7 @@ func TestEveryShardSetting(t *testing.T) {
 	}
 	want := Shard{
 		"main", []Host{{Addr: "a:5432", Role: RoleAuto}, {Addr: "b:5432", Role: RoleAuto}, {Addr: "c:1", Role: RolePrimary}, {Addr: "/d:5432", Role: RoleReplica}},
-		"m", NewSecret("pw"), "d", 100 * time.Millisecond, "/etc/fencepost/main.state", 200 * time.Millisecond, math.MaxUint64, TwoWritersRefuse, PromotionHold,
+		"m", NewSecret("pw"), "d", 100 * time.Millisecond, "/etc/fencepost/main.state", 200 * time.Millisecond, math.MaxUint64, TwoWritersRefuse, PromotionFollow,
 		time.Second, 0.25, 2 * time.Second, FailoverRefuse, 3, 4,
 		[]Source{{URL: "repmgr://a", Manager: Repmgr, Endpoints: []string{"a:5432"}, Options: map[string][]string{}}}, SourceHint, 5 * time.Second,
 		BalanceRandom, 5 * time.Second, 16 << 20, "disable", "/etc/fencepost/root.crt", "/l", "/c", "/k",

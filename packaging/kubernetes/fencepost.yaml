@@ -32,11 +32,7 @@ data:
     drain_grace = "10s"
     drain_linger = "150s"
     drain_timeout = "60s"
-    failover_max_reconnect = "120s"
     quick_pool_size = 2
-    tcp_keepcnt = 3
-    tcp_keepidle = "30s"
-    tcp_keepintvl = "10s"
     admin_users = ["ops"]
     [fleet]
     name = "fencepost"

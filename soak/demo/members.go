@@ -100,7 +100,6 @@ fleet_size = %d
 hosts = [%q, %q, %q]
 monitor_user = %q
 monitor_password = %q
-on_promotion = "hold"
 max_lag_time = "30s"
 
 [databases.app]

@@ -163,15 +163,12 @@ func TestAdviceNamesTheKeysOfTheINI(t *testing.T) {
 	for _, advice := range mustLoad(t, "host=a,b target_session_attrs=prefer-standby", monitorLogin).Advice() {
 		got = append(got, advice.At+" "+advice.Key)
 	}
-	if want := "[p.ini:2 max_lag_time p.ini:2 on_promotion p.ini:2 state_file]"; fmt.Sprint(got) != want {
+	if want := "[p.ini:2 max_lag_time p.ini:2 state_file]"; fmt.Sprint(got) != want {
 		t.Errorf("advice on %v, want %s", got, want)
 	}
 }
 
-func TestInterruptedRequestsWaitAsWithInit(t *testing.T) {
-	if !strings.Contains(config.RecommendedProcessSettings, "failover_max_reconnect = "+quote(defaultFailoverMaxReconnect)) {
-		t.Error("init recommends another failover_max_reconnect")
-	}
+func TestInterruptedRequestsOutlastAFailover(t *testing.T) {
 	for _, c := range []struct {
 		line, more string
 		want       time.Duration

@@ -139,6 +139,7 @@ var pgbouncerDefaults = []struct{ key, value string }{
 	{"ignore_startup_parameters", "[]"}, {"auth_type", `"md5"`}, {"sigterm", `"wait_for_clients"`}, {"admin_http", `""`}, {"query_wait_notify", `"5s"`},
 	{"like_pgbouncer", "true"}, {"trust_listed_only", "true"}, {"log_format", `"pgbouncer"`}, {"log_wait", "true"}, {"log_stats", "true"}, {"syslog_ident", `"pgbouncer"`},
 	{"server_check_query", `"<empty>"`}, {"tcp_defer_accept", "true"}, {"cancel_ack_timeout", `"10s"`}, {"auth_file_old_passwords", "false"},
+	{"tcp_keepidle", `"0s"`}, {"tcp_keepintvl", `"0s"`}, {"tcp_keepcnt", "0"},
 }
 
 // renamedKeys maps PgBouncer's name of a setting to Fencepost's, where the names differ.

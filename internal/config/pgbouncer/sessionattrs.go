@@ -22,9 +22,6 @@ var targetBySessionAttrs = map[string]config.Target{
 	"any":            config.TargetAny,
 }
 
-// defaultFailoverMaxReconnect is the failover_max_reconnect that the command init writes. A line that follows the primary gets it as a default.
-const defaultFailoverMaxReconnect = "120s"
-
 // followsPrimary reports whether a line of [databases] follows the primary, which means that its hosts become a monitored shard.
 func followsPrimary(pairs []entry) bool {
 	return hasKey(pairs, sessionAttrsKey) || hasKey(pairs, "target")
@@ -37,10 +34,6 @@ func (im *importer) writeShardAndTarget(shard *shard, pairs []entry) (rest []ent
 	shard.mayNeedPrimary = shard.mayNeedPrimary || target != config.TargetStandby
 	im.writeLine("shard = %s", quote(shard.name))
 	im.writeLine("target = %s", quote(string(target)))
-	// The default goes to the database and not to [fencepost], where it would change the lines that do not follow the primary.
-	if !hasKey(pairs, "failover_max_reconnect") && !hasKey(im.pgbouncerEntries, "failover_max_reconnect") {
-		im.writeLine("failover_max_reconnect = %s", quote(defaultFailoverMaxReconnect))
-	}
 	for _, p := range pairs {
 		switch {
 		case isTargetKey(p.key):

@@ -45,8 +45,7 @@ env: [] # further variables, as in a container
 mounts: {}
 
 # TOML: further keys of [fencepost], [shards.main] and [fleet], then whole sections. Your text replaces the default, so repeat what you need.
-# The chart sets quick_pool_size, failover_max_reconnect, tcp_keepidle, tcp_keepintvl, tcp_keepcnt and max_lag_time as fencepost init does,
-# unless you set them here.
+# The chart sets quick_pool_size and max_lag_time as fencepost init does, unless you set them here.
 fencepost: |
   admin_users = ["ops"]
 shard: |

@@ -32,7 +32,6 @@ max_client_conn = 1000
 log_connections = 0
 log_disconnections = 0
 state_file = state
-on_promotion = hold
 `
 
 func (r *Running) startINI(ctx context.Context, s *Setup) (err error) {

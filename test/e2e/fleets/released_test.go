@@ -32,6 +32,12 @@ var withdrawn = offer{
 	"metric fencepost_pool_cancels gauge":   true,
 	"label fencepost_pool_cancels database": true,
 	"label fencepost_pool_cancels user":     true,
+
+	`default fencepost.failover_max_reconnect "10s"`: true,
+	`default fencepost.tcp_keepcnt 0`:                true,
+	`default fencepost.tcp_keepidle "0s"`:            true,
+	`default fencepost.tcp_keepintvl "0s"`:           true,
+	`default shards.on_promotion "follow"`:           true,
 }
 
 // offer is what users and their scripts can rely on in one version, a line for each thing.

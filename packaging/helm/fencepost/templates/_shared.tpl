@@ -83,8 +83,7 @@ client_tls_sslmode = "require"
 client_tls_cert_file = "/tls/tls.crt"
 client_tls_key_file = "/tls/tls.key"
 {{- end }}
-{{- $recommended := dict "failover_max_reconnect" "120s" "quick_pool_size" 2 "tcp_keepidle" "30s" "tcp_keepintvl" "10s" "tcp_keepcnt" 3 }}
-{{- include "fencepost.unlessSet" (dict "text" .Values.fencepost "settings" $recommended) }}
+{{- include "fencepost.unlessSet" (dict "text" .Values.fencepost "settings" (dict "quick_pool_size" 2)) }}
 {{ .Values.fencepost }}
 [fleet]
 name = {{ .Release.Name | quote }}
