@@ -144,6 +144,9 @@ type Translation struct {
 // IsOfURL reports whether the settings were made of a URL, so that advice must not tell the user to edit them.
 func (c *Config) IsOfURL() bool { return c.origin.made != nil && c.origin.made.IsOfURL }
 
+// IsOfINI reports whether the settings were read from a pgbouncer.ini.
+func (c *Config) IsOfINI() bool { return c.origin.made != nil && c.origin.made.HasBareShardKeys }
+
 // Parse is Parse for the text, with problems and warnings at the lines of the original. path is the original's.
 func (t *Translation) Parse(path string) (*Config, error) {
 	c, err := origin{made: t}.parse(path, []byte(t.Text), osSecrets{dir: filepath.Dir(path)})

@@ -62,6 +62,9 @@ func (r *report) checkShard(ctx context.Context, cfg *config.Config, s *config.S
 	if warning := hostRolesWarning(s, attempts); warning != "" {
 		r.warn(subject, "%s", warning)
 	}
+	if warning := uncheckedStandbyWarning(cfg, s, attempts); warning != "" {
+		r.warn(subject, "%s", warning)
+	}
 	if err := statefile.CheckPath(ctx, s.StateFile); err != nil {
 		r.warn(subject, "state_file cannot be used (%v). Without it, a restart forgets failovers. "+
 			"Check the path and its disk, and that Fencepost's user can read the file and write to its directory", err)

@@ -54,6 +54,27 @@ func hostRolesWarning(s *config.Shard, attempts []*loginAttempt) string {
 	return timelineWarning(writable, answered)
 }
 
+// uncheckedStandbyWarning returns a warning if hosts with the role any are a primary and its standby, or else "".
+func uncheckedStandbyWarning(cfg *config.Config, s *config.Shard, attempts []*loginAttempt) string {
+	identified := filter(attempts, func(v *loginAttempt) bool { return v.shard == s && v.hasRoleAny && v.hasIdentity })
+	for _, primary := range identified {
+		isItsStandby := func(v *loginAttempt) bool {
+			ours, theirs := primary.identity.SystemID, v.identity.SystemID
+			return v.identity.InRecovery && (ours == theirs || ours == 0 || theirs == 0)
+		}
+		i := slices.IndexFunc(identified, isItsStandby)
+		if primary.identity.InRecovery || i < 0 {
+			continue
+		}
+		remedy := `Remove the role "any" from the hosts`
+		if cfg.IsOfINI() {
+			remedy = "Add target_session_attrs=read-write to the line, or target=any if its clients only read"
+		}
+		return fmt.Sprintf("%s is a primary and %s a standby, and clients get either, so writes can fail. %s", primary.host, identified[i].host, remedy)
+	}
+	return ""
+}
+
 // timelineWarning returns a warning if a standby does not seem to follow the primary's timeline, or else "". Without a WAL receiver
 // or the privilege to see it, the timeline comes from the standby's control file, which can be minutes old.
 func timelineWarning(primary *loginAttempt, answered []*loginAttempt) string {

@@ -42,6 +42,7 @@ type loginAttempt struct {
 	skipReason         string          // why the login was not made or not completed, or ""
 	refusal            *pgconn.PgError // of the login, not of a query
 	authQueryFoundUser bool            // auth_query has returned a row
+	hasIdentity        bool            // the server has reported its role
 	identity           role.Identity
 	settings           serverSettings
 	resultText         string
@@ -85,6 +86,7 @@ func (v *loginAttempt) run(ctx context.Context) {
 		v.err = fmt.Errorf("the monitor may not call %s(). %s", function, ownsql.GrantHint(function))
 		return
 	}
+	v.hasIdentity = true
 	v.identity = login.Proof.Identity
 	v.resultText = describeServer(&v.identity)
 	if v.authQuery == "" {

@@ -78,6 +78,9 @@ func (p *loginPlan) attemptsAtEachHost(like loginAttempt, who account, database 
 		v.hasRoleAny = h.Role == config.RoleAny
 		v.target = backend.Target{Host: h.Addr, Name: name, Database: database, User: who.user, Source: p.passwordSources[who], TLS: shared.tls,
 			Refusals: &p.refusals, Need: auth.OptionalLogin, Timeout: p.cfg.Fencepost.ServerConnectTimeout, Identify: !v.isOptional}
+		if v.hasRoleAny && len(like.shard.Hosts) > 1 { // Such hosts may admit no other login than a client's.
+			v.target.Identify = true
+		}
 		if slices.Contains(shared.standbys, h.Addr) {
 			last = append(last, &v)
 		} else {

@@ -49,7 +49,9 @@ func TestHostsAndTargetOfALine(t *testing.T) {
 		"host=a,b target_session_attrs=primary":              "[a:5432 b:5432] auto read-write",
 		"host=a,b target_session_attrs=standby":              "[a:5432 b:5432] auto standby",
 		"host=a,b target_session_attrs=prefer-standby":       "[a:5432 b:5432] auto prefer-standby",
-		"host=a,b target_session_attrs=any":                  "[a:5432 b:5432] auto any",
+		"host=a,b target_session_attrs=any":                  "[a:5432 b:5432] auto read-write",
+		"host=a,b target=any":                                "[a:5432 b:5432] auto any",
+		"host=a,b target=any target_session_attrs=any":       "[a:5432 b:5432] auto any",
 		"host=a target_session_attrs=standby":                "[a:5432] replica standby",
 		"host=a,b target=read-write":                         "[a:5432 b:5432] auto read-write",
 		"host=a,b target=standby":                            "[a:5432 b:5432] auto standby",
@@ -73,6 +75,14 @@ func TestRefusedLines(t *testing.T) {
 		{"host=a,b target=master", "", `target = "master": is not supported`},
 		{"host=a,b target_session_attrs= password=hunter2", "", "target_session_attrs: has no value"},
 		{"host=a,b target=standby" + readWrite, "", "contradicts"},
+		{"host=a,b target_session_attr=read-write", "", "p.ini:2: target_session_attr: the key is unknown here, did you mean target_session_attrs?"},
+		{"host=a,b Target-Session-Attrs=primary", "", "did you mean target_session_attrs?"},
+		{"host=a,b traget_sesion_atrs=primary", "", "did you mean target_session_attrs?"},
+		{"host=a,b session_attrs=primary", "", "did you mean target_session_attrs?"},
+		{"host=a,b targetServerType=primary", "", "did you mean target_session_attrs?"},
+		{"host=a,b traget=primary", "", "did you mean target_session_attrs?"},
+		{"host=a,b", "target_session_attrs = read-write", "did you mean target_session_attrs on a line of [databases]?"},
+		{"host=a,b", "listen_port = 1\n[failover]\ntarget_session_attrs = read-write", "on a line of [databases]?"},
 		{"host=a port=1,2" + readWrite, "", "port: must be one port for all hosts"},
 		{"host=a,b,c port=1,2" + readWrite, "", "port: must be one port for all hosts"},
 		{"hosts=a,b" + readWrite, "", "list the servers in host"},
@@ -98,9 +108,8 @@ func TestKeysWithoutEffect(t *testing.T) {
 	warned(t, "host=a,b on_promotion=hold", "", "on_promotion: has no effect without target_session_attrs")
 	warned(t, "host=a,b", "state_file = s", "state_file: has no effect without target_session_attrs on a line")
 	for more, want := range map[string]string{
-		"target_session_attrs = read-write":                        "it belongs to a line of [databases]",
-		"[databases]\nb = host=a,b target_session_attr=read-write": "did you mean target_session_attrs?",
-		"system_identifier = 1":                                    "convert the file with fencepost import",
+		"[databases]\nb = host=a,b ;target_session_attrs=read-write": "the key is unknown",
+		"system_identifier = 1": "convert the file with fencepost import",
 	} {
 		if err := mustLoad(t, "host=a", more).Mistakes(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %s", more, err, want)
@@ -110,7 +119,7 @@ func TestKeysWithoutEffect(t *testing.T) {
 
 func TestLinesShareTheirShard(t *testing.T) {
 	included := plain.Write(t, t.TempDir()+"/more.ini", "ro = host=B,a port=2,1 target_session_attrs=standby on_promotion=hold\n")
-	c := mustLoad(t, "host=a,b port=1,2"+readWrite+"\n%include "+included+"\n* = host=a,b port=1,2 target_session_attrs=any\n"+
+	c := mustLoad(t, "host=a,b port=1,2"+readWrite+"\n%include "+included+"\n* = host=a,b port=1,2 target=any\n"+
 		"other = host=a,b port=2,1"+readWrite+"\nplain = host=a,b port=1,2", monitorLogin)
 	shared := shardOfDatabase(c, "app")
 	if len(c.Shards) != 3 || shardOfDatabase(c, "ro") != shared || shardOfDatabase(c, "*") != shared || shared.OnPromotion != config.PromotionHold {

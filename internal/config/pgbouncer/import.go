@@ -14,7 +14,8 @@ import (
 )
 
 // Load reads a pgbouncer.ini as Fencepost's settings. A setting that Fencepost does not have causes a warning, but an unknown key that
-// looks like a TLS or authentication key is an error. Problems refer to the lines of the ini file, not of its translation.
+// looks like target_session_attrs, or like a TLS or authentication key, is an error. Problems refer to the lines of the ini file, not of
+// its translation.
 func Load(path string) (*config.Config, error) { return load(path, true) }
 
 func load(path string, mayBeEmpty bool) (*config.Config, error) {

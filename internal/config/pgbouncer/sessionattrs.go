@@ -1,6 +1,7 @@
 package pgbouncer
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -12,9 +13,9 @@ import (
 // sessionAttrsKey is libpq's key for choosing among several hosts. PgBouncer does not have it.
 const sessionAttrsKey = "target_session_attrs"
 
-// targetBySessionAttrs maps libpq's values of target_session_attrs to targets. "read-only" is missing because no target matches it: it
-// accepts a read-only primary, but not a writable primary.
-var targetBySessionAttrs = map[string]config.Target{
+// targetByValue maps the values of target and target_session_attrs to targets. libpq's "read-only" is missing because no target matches it:
+// it accepts a read-only primary, but not a writable primary.
+var targetByValue = map[string]config.Target{
 	"read-write":     config.TargetReadWrite,
 	"primary":        config.TargetReadWrite,
 	"standby":        config.TargetStandby,
@@ -52,6 +53,32 @@ func (im *importer) writeShardAndTarget(shard *shard, pairs []entry) (rest []ent
 
 func isTargetKey(key string) bool { return key == sessionAttrsKey || key == "target" }
 
+// resemblesTargetKey reports whether an unknown or misplaced key was probably meant to make a line follow the primary. That includes other
+// programs' names, such as pgjdbc's targetServerType, but not a key that begins as a comment does.
+func resemblesTargetKey(key string) bool {
+	if strings.IndexAny(key, ";#") == 0 {
+		return false
+	}
+	letters := strings.NewReplacer("_", "", "-", "", ".", "").Replace(strings.ToLower(key))
+	isSlip := config.EditDistance(letters, "targetsessionattrs") <= 5 || config.EditDistance(letters, "target") <= 2
+	return isSlip || strings.HasPrefix(letters, "target") || strings.Contains(letters, "sessionattr")
+}
+
+// rejectIfTargetTypo reports whether an unknown or misplaced key was probably meant as target_session_attrs. If so, it records a fatal
+// problem, because a line without that key sends writes to its standbys.
+func (im *importer) rejectIfTargetTypo(e entry) bool {
+	if !resemblesTargetKey(e.key) {
+		return false
+	}
+	meant := sessionAttrsKey
+	if e.section != "databases" {
+		meant += " on a line of [databases]"
+	}
+	rule := "the key is unknown here, did you mean " + meant + "? A mistake in that key is not skipped, because writes would go to standbys"
+	im.fatalProblems = append(im.fatalProblems, config.Problem{At: e.at, Key: e.key, Rule: rule})
+	return true
+}
+
 // parseTarget returns the target that a line asks for with target_session_attrs or target. It records a fatal problem for a value that is
 // unsupported, or that contradicts the line's other target.
 func (im *importer) parseTarget(pairs []entry) config.Target {
@@ -61,7 +88,7 @@ func (im *importer) parseTarget(pairs []entry) config.Target {
 		if !isTargetKey(p.key) {
 			continue
 		}
-		target, isKnown := targetBySessionAttrs[strings.ToLower(withoutQuotes(p.value))]
+		target, isKnown := targetByValue[strings.ToLower(withoutQuotes(p.value))]
 		problem := config.Problem{At: p.at, Key: p.key, Value: quote(p.value)}
 		switch {
 		case strings.Contains(p.value, "="): // The value is empty, so p.value is the next pair, which may be a password.
@@ -69,6 +96,8 @@ func (im *importer) parseTarget(pairs []entry) config.Target {
 			problem.Rule = "has no value; write " + values
 		case !isKnown:
 			problem.Rule = "is not supported; write " + values
+		case p.key == sessionAttrsKey && target == config.TargetAny: // It is libpq's default, so it asks for no target, as in a URL.
+			continue
 		case chosen != "" && chosen != target:
 			problem.Rule = "contradicts the line's other target; keep only " + sessionAttrsKey
 		default:
@@ -77,7 +106,7 @@ func (im *importer) parseTarget(pairs []entry) config.Target {
 		}
 		im.fatalProblems = append(im.fatalProblems, problem)
 	}
-	return chosen
+	return cmp.Or(chosen, config.TargetReadWrite)
 }
 
 // checkPorts records a fatal problem unless there is one port for all hosts or one for each host, as libpq requires. Guessing the ports

@@ -47,12 +47,12 @@ func (im *importer) addMistake(e entry, what string) {
 }
 
 // reportIfUnknownKey reports whether neither PgBouncer nor Fencepost knows the key of e in its section. If so, it records a mistake, or a
-// fatal problem if the key looks like a TLS or authentication key.
+// fatal problem if the key looks like target_session_attrs, or like a TLS or authentication key.
 func (im *importer) reportIfUnknownKey(e entry) bool {
 	if slices.Contains(knownKeysBySection[e.section], e.key) {
 		return false
 	}
-	if im.rejectIfSecurityTypo(e) {
+	if im.rejectIfTargetTypo(e) || im.rejectIfSecurityTypo(e) {
 		return true
 	}
 	// Do not suggest the key "hosts": the importer derives it from host and port.
@@ -64,9 +64,6 @@ func (im *importer) reportIfUnknownKey(e entry) bool {
 	if e.section != "pgbouncer" && slices.Contains(knownKeysBySection["pgbouncer"], e.key) {
 		hint = " here, it belongs to [pgbouncer]"
 	}
-	if e.key == sessionAttrsKey {
-		hint = " here, it belongs to a line of [databases]"
-	}
 	if strings.IndexAny(e.key, ";#") == 0 {
 		hint = "; " + inlineCommentWarning
 	}
@@ -75,13 +72,13 @@ func (im *importer) reportIfUnknownKey(e entry) bool {
 	return true
 }
 
-// reportUnknownSections records a mistake for each entry that is in an unknown section or before the first section. If the key looks like a
-// TLS or authentication key, it records a fatal problem instead.
+// reportUnknownSections records a mistake for each entry that is in an unknown section or before the first section. If the key looks like
+// target_session_attrs, or like a TLS or authentication key, it records a fatal problem instead.
 func (im *importer) reportUnknownSections(entries []entry) {
 	for _, e := range entries {
 		switch {
 		case slices.Contains(sections, e.section):
-		case im.rejectIfSecurityTypo(e):
+		case im.rejectIfTargetTypo(e), im.rejectIfSecurityTypo(e):
 		case e.section == "":
 			im.addMistake(e, "has no effect; it is before the first section")
 		default:
