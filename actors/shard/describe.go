@@ -119,7 +119,7 @@ type HostRow struct {
 type Transition struct {
 	At      time.Time
 	Epoch   uint64
-	Kind    string // fleet, switchover, view, state, doubt, doubt over, demoted, conflict, conflict over, hold, hold over, barred, bar lifted, accept, acknowledge, foreign, disagreement, outranked, outrun, silent, forget, hosts, source, and those of logwalevents.go
+	Kind    string // fleet, switchover, view, state, doubt, doubt over, demoted, conflict, conflict over, hold, hold over, promotion undone, barred, bar lifted, accept, acknowledge, foreign, disagreement, outranked, outrun, silent, forget, hosts, source, and those of logwalevents.go
 	Host    string
 	Elected string
 	State   health.State

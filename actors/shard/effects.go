@@ -127,6 +127,10 @@ func (a *decider) finish(now time.Time) {
 	if elected := a.election.View().Elected; a.mem.addresses.dropGone(elected) {
 		a.replaceHosts(now, "a host name no longer resolves to one of its addresses")
 	}
+	if old := a.election.PromotionUndoneInFavourOf(); old != "" {
+		a.logTransition(now, zerolog.WarnLevel, "promotion undone", old, "the promoted server is its standby again, so Fencepost runs FORGET")
+		a.forget(now, &Forget{})
+	}
 	a.endPause(now, a.mem.pause.over(now, a.election.View()))
 	a.rest.recordLocalActivity(now, a.cfg.Shard, &a.monitors)
 	a.feedJudge(now)

@@ -132,6 +132,10 @@ func (m *Machine) applyForget(e Forget) {
 		m.reason("%s; what was observed after the command is kept", why)
 		return
 	}
+	if old := m.findHost(m.PromotionUndoneInFavourOf()); old != nil {
+		m.returnToOldPrimary(old, e.At, why)
+		return
+	}
 	m.recordPromotedBeforeForget()
 	if endsHold {
 		m.withdrawPromotionsAbove(m.record.SystemID, m.oldPrimaryTimeline())
@@ -141,6 +145,17 @@ func (m *Machine) applyForget(e Forget) {
 	m.record = m.record.ApplyForget(e.At)
 	m.record.SystemID = m.cfg.SystemID
 	m.resetEvidence(why)
+}
+
+// returnToOldPrimary carries out a FORGET after a promotion has been undone. It lowers the floor only to the old primary's timeline, and
+// keeps the system identifier, so that neither a still older primary nor another cluster gets a chance.
+func (m *Machine) returnToOldPrimary(old *host, at time.Time, why string) {
+	timeline := old.rec.Evidence().Timeline
+	kept := shardstate.ClusterState{SystemID: m.record.SystemID, Floor: shardstate.TimelineSighting{Timeline: timeline}, Primary: m.record.Primary}
+	m.record = m.record.ApplyForget(at)
+	m.record.ClusterState = kept
+	m.resetEvidence(why)
+	m.contest.SettleOnTimeline(timeline)
 }
 
 func (m *Machine) adoptGeneration(generation uint64) {

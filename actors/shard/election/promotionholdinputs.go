@@ -36,6 +36,7 @@ func (m *Machine) holdSnapshot() *promotionhold.ShardSnapshot {
 		FloorTimeline:    m.effectiveFloor(),
 		PromotedHost:     m.floorHost,
 		OwnFloorTimeline: m.record.Floor.Timeline,
+		FloorSeenAt:      m.seen,
 		OwnPrimary:       promotionhold.ElectedPrimary{Host: m.lastElectedID().Host, Timeline: m.lastElectedID().Timeline},
 		Servers:          sh.Servers[:0],
 	}
@@ -62,6 +63,7 @@ func (m *Machine) holdServer(h *host) *promotionhold.Server {
 		Host:                  h.Host,
 		LastObservation:       h.lastIdentified,
 		LastWritable:          writable,
+		HighestTimeline:       m.highestTimelineOf(h),
 		RoleAllowsPrimary:     h.canRaiseFloor(),
 		IsBanned:              m.findBan(serverIDOf(writable)) != nil,
 		IsNamedByManagerOrDNS: m.sources.names(h) || m.primaryNameMovedTo(h),
@@ -72,6 +74,22 @@ func (m *Machine) holdServer(h *host) *promotionhold.Server {
 		HostHistory:           &h.HostHistory,
 	}
 	return &h.holdServer
+}
+
+// highestTimelineOf returns the highest timeline on which this process, an earlier one or another member has seen the host. It is 0 for a
+// host whose role keeps it from raising the floor.
+func (m *Machine) highestTimelineOf(h *host) uint32 {
+	if !h.canRaiseFloor() {
+		return 0
+	}
+	highest := h.lastPromotion(m.record.SystemID).Timeline
+	if h.Host == m.floorHost {
+		highest = max(highest, m.record.Floor.Timeline)
+	}
+	if h.Host == m.claim.Host {
+		highest = max(highest, m.claim.Floor.Timeline)
+	}
+	return highest
 }
 
 // updatePendingPromotion brings the pending promotion up to date. It runs before each decision.

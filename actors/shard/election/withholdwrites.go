@@ -39,6 +39,20 @@ func (m *Machine) holdsPromotion() bool {
 	return m.contest.WasContested() || m.contest.IsPending() && m.held.Objection == role.PromotionWithdrawn
 }
 
+// PromotionUndoneInFavourOf returns the old primary if a promotion that nobody has elected has been undone, and otherwise "". The caller
+// must then give a FORGET, because nothing else lowers the floor on all members and in their state files.
+func (m *Machine) PromotionUndoneInFavourOf() role.Host {
+	mayKnowMore := m.Waiting() || m.awaitsFleet || m.isReadingFleetBacklog()
+	if !m.contest.IsPending() || mayKnowMore {
+		return ""
+	}
+	old := m.contest.UndoneInFavourOf(m.holdSnapshot())
+	if old == nil || m.sources.objection(m.findHost(old.Host)) != "" {
+		return ""
+	}
+	return old.Host
+}
+
 // holdVerdict says whether a ban or a pending promotion keeps a host from being elected, even though Machine.objection finds nothing
 // against it. The result is zero if the host may be elected.
 func (m *Machine) holdVerdict(h *host) promotionhold.Verdict {

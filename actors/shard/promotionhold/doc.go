@@ -12,7 +12,8 @@
 //     (standbysfollowpromoted.go), and what the other members see (peerreports.go).
 //   - Decide turns the ServerFacts into a Verdict, by one table of rules (rules.go).
 //
-// savepromotion.go converts a PendingPromotion to and from the shard's record.
+// undone.go says when a hold ends in favour of the old primary. savepromotion.go converts a PendingPromotion to and from the
+// shard's record.
 //
 // To add a rule, add a field to ServerFacts, fill it in PendingPromotion.FactsAbout, and add a row to the table and to
 // docs/two-primaries.md. A fact that only the election knows also needs a field in ShardSnapshot or Server.

@@ -20,6 +20,8 @@ type ShardSnapshot struct {
 	// PromotedHost is the host that this member has seen on OwnFloorTimeline, the highest timeline that this member has seen itself.
 	PromotedHost     role.Host
 	OwnFloorTimeline uint32
+	// FloorSeenAt is when a host was last seen on OwnFloorTimeline, perhaps by an earlier process. It is zero if that is not known.
+	FloorSeenAt time.Time
 	// OwnPrimary is the server that this member elected last, and PeerPrimary the one that another member reported last.
 	OwnPrimary, PeerPrimary ElectedPrimary
 	Servers                 Servers
@@ -39,6 +41,8 @@ type Server struct {
 	// LastObservation is the host's last answer with a system identifier. LastWritable is its last answer that counted as writable, which
 	// may be a read-only answer that the election tolerated.
 	LastObservation, LastWritable role.Observation
+	// HighestTimeline is the highest timeline on which the host has raised the floor, or could have. It stays when the host is rebuilt.
+	HighestTimeline uint32
 	// RoleAllowsPrimary is set if the host's configured role is "auto" or "primary".
 	RoleAllowsPrimary bool
 	// IsBanned is set if the server that gave LastWritable is banned from the election (see shardstate.ElectionBan).

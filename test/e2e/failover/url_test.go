@@ -39,18 +39,13 @@ func bareEnvironment(home string) []string {
 // layURLPooler prepares fencepost serve with these arguments, on a free port that has another free one after it.
 func layURLPooler(t *testing.T, home string, env []string, args ...string) *urlPooler {
 	t.Helper()
-	last := 0
-	port := Place{Addr: FreeAddr(t)}.Port()
-	for port != last+1 {
-		last = port
-		port = Place{Addr: FreeAddr(t)}.Port()
-	}
-	p := &urlPooler{t: t, home: home, port: strconv.Itoa(last), env: append(bareEnvironment(home), env...)}
+	port := TwoFreePorts(t)
+	p := &urlPooler{t: t, home: home, port: strconv.Itoa(port), env: append(bareEnvironment(home), env...)}
 	p.argv = append([]string{try.Get(Program()), "serve", "--port", p.port}, args...)
 	f, err := product.Lay(product.Config{
 		Dir:      t.TempDir(),
 		Env:      p.env,
-		Settings: product.Settings{"fencepost": {"listen_port": last, "admin_http": fmt.Sprint("127.0.0.1:", port)}}, // only to find the process
+		Settings: product.Settings{"fencepost": {"listen_port": port, "admin_http": fmt.Sprint("127.0.0.1:", port+1)}}, // only to find the process
 		Run:      func(...string) []string { return p.argv },
 
 		MayFallBack: true,

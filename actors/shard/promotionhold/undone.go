@@ -1,0 +1,35 @@
+package promotionhold
+
+import "fencepost/internal/role"
+
+// UndoneInFavourOf returns the old primary if the pending promotion has been undone, and otherwise nil. It is undone when every server that
+// was seen on a later timeline streams from the old primary again. Nobody rebuilds a server by accident, and no member has written to it.
+func (c *PendingPromotion) UndoneInFavourOf(sh *ShardSnapshot) *Server {
+	old := c.WritableOldPrimary(sh)
+	if !c.IsPending() || old == nil || !old.IsResponsive || !c.isReplacedPrimary(sh, old) {
+		return nil
+	}
+	floorIsExplained := false
+	for _, s := range sh.Servers {
+		if s.HighestTimeline <= old.LastWritable.Timeline {
+			continue
+		}
+		if !c.wasRebuiltAsStandbyOf(sh, s, old) {
+			return nil
+		}
+		floorIsExplained = floorIsExplained || s.HighestTimeline == sh.FloorTimeline
+	}
+	if !floorIsExplained { // The floor comes from a server that this member does not list.
+		return nil
+	}
+	return old
+}
+
+// wasRebuiltAsStandbyOf reports whether s has been started since the promotion, and streams from the old primary. The start time tells it
+// from a standby that has never left the old primary, and to which an address for readers has moved.
+func (c *PendingPromotion) wasRebuiltAsStandbyOf(sh *ShardSnapshot, s, old *Server) bool {
+	o := s.LastObservation
+	isOnOldTimeline := o.Verdict == role.InRecovery && o.Timeline == old.LastWritable.Timeline
+	isRestarted := o.Started.After(c.seenAt) || !sh.FloorSeenAt.IsZero() && o.Started.After(sh.FloorSeenAt)
+	return isOnOldTimeline && isRestarted && sh.Servers.streamsFrom(s, old)
+}

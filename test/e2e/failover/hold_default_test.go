@@ -1,0 +1,117 @@
+package failover
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"fencepost/soak/fleet"
+	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/writer"
+	. "fencepost/test/e2e"
+)
+
+// writeThroughEveryWayIn starts a Fencepost and a writer for each way in, and returns when all have written to the group's primary.
+func writeThroughEveryWayIn(t *testing.T, g *Group) (poolers []*Pooler, writers []*writer.Group) {
+	for _, way := range WaysIn {
+		p := way.Start(t, g.Nodes[0].Addr(), g.Nodes[1].Addr())
+		w := p.StartWriter(t)
+		Must(t, w.Await(t.Context(), g.Node.Port, time.Time{}), way)
+		poolers = append(poolers, p)
+		writers = append(writers, w)
+	}
+	return poolers, writers
+}
+
+// awaitHoldOrElection returns when each process has decided what to do about a promoted server.
+func awaitHoldOrElection(t *testing.T, poolers []*Pooler, promoted *pgcluster.Node) {
+	for _, p := range poolers {
+		Await(t, p.Name+" has seen the promotion", func() bool {
+			return len(p.Lines(time.Time{}, "writes wait: it"))+len(p.Lines(time.Time{}, promoted.Addr()+" is writable on timeline 2")) > 0
+		})
+	}
+}
+
+// A standby is promoted by mistake, and rebuilt. Nobody tells Fencepost anything.
+func TestMistakenPromotionLosesNoRow(t *testing.T) {
+	t.Parallel()
+	g := StartGroup(t, Front{Standbys: 1})
+	primary, standby := g.Nodes[0], g.Nodes[1]
+	poolers, writers := writeThroughEveryWayIn(t, g)
+	Promoted(t, standby)
+	awaitHoldOrElection(t, poolers, standby)
+	Must(t, standby.Rebuild(t.Context(), primary))
+	rebuilt := time.Now()
+	for i, w := range writers {
+		err := w.Await(t.Context(), primary.Port, rebuilt)
+		Same(t, "rows lost by "+poolers[i].Name, LostRows(t, w, primary), 0)
+		Must(t, err, poolers[i].Name)
+	}
+
+	// The rebuilt standby gets the same timeline again, and this time the failover is real.
+	Must(t, primary.Stop(t.Context(), pgcluster.Fast))
+	g.Promote(standby)
+	for _, p := range poolers {
+		p.Name += " again"
+		Must(t, p.StartWriter(t).Await(t.Context(), standby.Port, time.Time{}), p.Name)
+	}
+}
+
+// One member was down while the promoted server was rebuilt, and another one is of the last release.
+func TestHoldEndsTowardsTheOldPrimaryInAFleet(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	released, _ := ReleasedProgram(t)
+	l := StartFleet(t, fleet.Config{Programs: []string{released}, State: true, Change: Sharded(map[string]any{"on_promotion": "hold"})})
+	primary, standby, absent := l.Servers[0], l.Servers[1], l.Members[2]
+	WriteAll(t, l, 1, primary).End()
+	Promoted(t, standby.Node)
+	for _, m := range l.Members {
+		ShardShows(t, m, "hint", "ACCEPT main")
+	}
+	Must(t, errors.Join(absent.Stop(), standby.Rebuild(ctx, primary.Node)))
+	for _, m := range l.Members[:2] {
+		ShardShows(t, m, "elected", primary.Front)
+	}
+	Must(t, absent.Start(ctx))
+	WriteAll(t, l, 1, primary)
+	for _, m := range l.Members {
+		ShardShows(t, m, "floor", "1")
+	}
+}
+
+// A promoted server that has only stopped may come back as the primary, so writes keep waiting while a second one is rebuilt.
+func TestHoldGoesOnUntilEveryPromotionIsUndone(t *testing.T) {
+	t.Parallel()
+	g := NewGroup(t, Front{Standbys: 2})
+	primary, rebuilt, stopped := g.Nodes[0], g.Nodes[1], g.Nodes[2]
+	g.Writes(primary)
+	for _, n := range []*pgcluster.Node{rebuilt, stopped} {
+		Promoted(t, n)
+		g.Notes(n.Addr(), "timeline=2", "role=writable")
+	}
+	Must(t, errors.Join(stopped.Stop(t.Context(), pgcluster.Fast), rebuilt.Rebuild(t.Context(), primary)))
+	g.Notes(rebuilt.Addr(), "timeline=1", "role=standby")
+	withShortWait(g, func() { g.NoPrimary() })
+
+	Must(t, stopped.Rebuild(t.Context(), primary))
+	g.Writes(primary)
+	g.Logs("promotion undone")
+}
+
+// An address for readers moves from the promoted server to a standby that has never left the old primary. That undoes nothing.
+func TestHoldOutlastsAnAddressThatMovesToAnotherStandby(t *testing.T) {
+	t.Parallel()
+	g := StartGroup(t, Front{Standbys: 2})
+	primary, promoted, other := g.Nodes[0], g.Nodes[1], g.Nodes[2]
+	readers := StartRelay(t, promoted.Addr())
+	g.Settings.Shard = fmt.Sprintf("hosts = [%q, %q]", primary.Addr(), readers.Addr())
+	g.Pooler = StartPooler(t, g.Settings)
+	g.Writes(primary)
+	Promoted(t, promoted)
+	g.Notes(readers.Addr(), "timeline=2", "role=writable")
+	Lead(readers, other.Addr())
+	g.Notes(readers.Addr(), "timeline=1", "role=standby")
+	withShortWait(g, func() { g.NoPrimary() })
+}
