@@ -78,10 +78,10 @@ bench: ## Fencepost beside PgBouncer in one run; a missed aim fails (QUICK=1: un
 	$(GO) run ./soak/bench $(if $(QUICK),-quick) -parts "$(PARTS)" $(if $(PGBOUNCER),-pgbouncer $(PGBOUNCER)) $(BENCHFLAGS)
 
 .PHONY: soak
-soak: ## failovers of three kinds with init's file, with a pgbouncer.ini, and with a control that has to fail: under five minutes
+soak: ## failovers of three kinds with init's file, the smallest file, a pgbouncer.ini, and a control that has to fail: under five minutes
 	$(call servers)
 	$(BUILD_ENV) $(GO) run ./soak/cmd matrix -short -fresh -out out/matrix-short -events switchover,crash,demote-in-place \
-		-per-event 1 -arms fencepost,fencepost-ini,control -clients 20 $(SOAKFLAGS)
+		-per-event 1 -arms fencepost,fencepost-smallest,fencepost-ini,control -clients 20 $(SOAKFLAGS)
 
 .PHONY: docs
 docs: ## the documentation site in out/site; a broken link is an error

@@ -12,7 +12,8 @@ const headlineFile = "comparison.md"
 
 // compared are the arms that somebody may run, by the names that pages give them.
 var compared = []struct{ arm, title string }{
-	{arm.Fencepost, "Fencepost"}, {arm.INI, "Fencepost with a `pgbouncer.ini`"}, {arm.Resolve, "Fencepost with `resolve_commits`"},
+	{arm.Fencepost, "Fencepost"}, {arm.Smallest, "Fencepost with the smallest file"},
+	{arm.INI, "Fencepost with a `pgbouncer.ini`"}, {arm.Resolve, "Fencepost with `resolve_commits`"},
 	{arm.Balanced, "HAProxy and PgBouncer"}, {arm.Fixed, "PgBouncer"}, {arm.Direct, "driver alone"},
 }
 

@@ -147,19 +147,19 @@ func (r *Report) Problems(o *Options) (all figures.Problems) {
 		all.If(c.Rate < leastRate, "%s, %s %d: the observer polled only %.0f times a second: take fewer clients", c.Arm, c.Event, c.Repeat, c.Rate)
 	}
 	all.If(controlled && r.sum(arm.Control).WrongBinds == 0, "the control shows no wrong binds: the matrix sees nothing")
-	return slices.Concat(all, r.excessErrorsOfINI(o), r.unproved(o))
+	return slices.Concat(all, r.excessErrors(o, arm.Smallest), r.excessErrors(o, arm.INI), r.unproved(o))
 }
 
-// excessErrorsOfINI compares the errors with a pgbouncer.ini and with init's file. Chance decides how many clients have a request under
-// way at a failover, so the difference may be half of the clients in each run. Clients that fail instead of waiting exceed that by far.
-func (r *Report) excessErrorsOfINI(o *Options) (all figures.Problems) {
+// excessErrors compares the errors of an arm with those of init's file. Chance decides how many clients have a request under way at a
+// failover, so the difference may be half of the clients in each run. Clients that fail instead of waiting exceed that by far.
+func (r *Report) excessErrors(o *Options, name string) (all figures.Problems) {
 	for _, event := range o.Events {
-		ini, own := r.sum(arm.INI, event), r.sum(arm.Fencepost, event)
-		if ini.cells == 0 || own.cells == 0 {
+		other, own := r.sum(name, event), r.sum(arm.Fencepost, event)
+		if other.cells == 0 || own.cells == 0 {
 			continue
 		}
-		withINI, withInit := figures.Total(ini.Errors)/ini.cells, figures.Total(own.Errors)/own.cells
-		all.If(withINI > withInit+r.Settings.Clients/2, "%s, %s: %d errors in a run, and %s has %d", arm.INI, event, withINI, arm.Fencepost, withInit)
+		withOther, withInit := figures.Total(other.Errors)/other.cells, figures.Total(own.Errors)/own.cells
+		all.If(withOther > withInit+r.Settings.Clients/2, "%s, %s: %d errors in a run, and %s has %d", name, event, withOther, arm.Fencepost, withInit)
 	}
 	return all
 }

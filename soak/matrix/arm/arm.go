@@ -26,16 +26,19 @@ const (
 	Balanced  = "pgbouncer-haproxy" // a PgBouncer for each host, behind HAProxy with a role check
 	Direct    = "direct"            // the driver's own list of hosts, target_session_attrs=read-write
 
-	INI           = "fencepost-ini"     // Fencepost on a pgbouncer.ini with target_session_attrs=read-write
-	Resolve       = "fencepost-resolve" // Fencepost with resolve_commits
-	StatusControl = "control-status"    // the same, but it believes the status of a transaction ID alone
+	Smallest      = "fencepost-smallest" // Fencepost on the smallest TOML file
+	INI           = "fencepost-ini"      // Fencepost on a pgbouncer.ini with target_session_attrs=read-write
+	Resolve       = "fencepost-resolve"  // Fencepost with resolve_commits
+	StatusControl = "control-status"     // the same, but it believes the status of a transaction ID alone
 )
 
 // Names are all arms, in the order in which they run.
-var Names = []string{Fencepost, INI, Resolve, Control, StatusControl, Balanced, Fixed, Direct}
+var Names = []string{Fencepost, Smallest, INI, Resolve, Control, StatusControl, Balanced, Fixed, Direct}
 
 // IsProduct reports whether an arm is Fencepost as it is released, which must keep its promises.
-func IsProduct(name string) bool { return name == Fencepost || name == INI || name == Resolve }
+func IsProduct(name string) bool {
+	return slices.Contains([]string{Fencepost, Smallest, INI, Resolve}, name)
+}
 
 // IsFencepost reports whether an arm is Fencepost or one of its controls.
 func IsFencepost(name string) bool {
@@ -86,7 +89,7 @@ func Start(ctx context.Context, name string, s Setup) (*Running, error) {
 	r := &Running{Name: name}
 	start := map[string]func(context.Context, *Setup) error{
 		Fencepost: r.startFencepost, Control: r.startControl, Fixed: r.startFixed, Balanced: r.startBalanced, Direct: r.startDirect,
-		INI: r.startINI, Resolve: r.startResolve, StatusControl: r.startStatusControl,
+		Smallest: r.startSmallest, INI: r.startINI, Resolve: r.startResolve, StatusControl: r.startStatusControl,
 	}[name]
 	if start == nil {
 		return nil, fmt.Errorf("no arm is called %q: there are %s", name, strings.Join(Names, ", "))
