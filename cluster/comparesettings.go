@@ -115,7 +115,7 @@ const maxListedDifferences = 32
 // dropped.
 func (f *fleet) settingsArrived(m *member, rows [][]string) {
 	m.alike = map[string]string{}
-	for _, row := range rows {
+	for _, row := range f.comparableSettingsRows(m, rows) {
 		if len(row) == 3 && configdrift.IsCompared(row[0]) {
 			m.alike[row[0]] = row[1]
 		}

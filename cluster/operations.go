@@ -90,7 +90,7 @@ func (f *fleet) requestArrived(ctx actor.Context, now time.Time, from *member, l
 		return
 	}
 	page := cmp.Or(strings.Join(l.args, ""), "0")
-	f.respond(&servedRequest{from: from, request: l.request}, &OperationDone{Rows: f.settingsPages[page]})
+	f.respond(&servedRequest{from: from, request: l.request}, &OperationDone{Rows: f.comparableSettingsRows(from, f.settingsPages[page])})
 }
 
 func (f *fleet) operationDone(now time.Time, msg *OperationDone) {

@@ -10,12 +10,11 @@ import (
 	"time"
 
 	"fencepost/soak/fleet"
-	"fencepost/soak/rig/product"
 	. "fencepost/test/e2e"
 )
 
 // Members of the last release and of today share a fleet: cancels cross between them, either one leads a SWITCHOVER, each is replaced by the other
-// version and finds its floor, and nobody raises an alarm.
+// version and finds its floor, and nobody raises an alarm. The file leaves the settings whose defaults differ alone.
 func TestReleasedMemberInTheFleet(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
@@ -26,10 +25,7 @@ func TestReleasedMemberInTheFleet(t *testing.T) {
 	Must(t, err)
 	links := []string{t.TempDir() + "/fencepost", t.TempDir() + "/fencepost"}
 	Must(t, errors.Join(os.Symlink(today, links[0]), os.Symlink(old, links[1])))
-	l := StartFleet(t, fleet.Config{Programs: links, State: true,
-		Change: func(_ int, s product.Settings) {
-			Must(t, s.Add("[shards.main]\non_promotion = 'hold'"))
-		}})
+	l := StartFleet(t, fleet.Config{Programs: links, State: true})
 	calm := func() {
 		t.Helper()
 		for _, m := range l.Members {
