@@ -45,6 +45,7 @@ type Config struct {
 	Lines    []string      // of [fencepost], besides
 	Fleet    []string      // of [fleet], besides
 	State    bool          // members have state files, and the first one has nobody to join by
+	Follows  bool          // on_promotion = "follow", for a failover that leaves the old primary running
 	Network  network.Kind  // "": of ports
 	Pace     time.Duration // from one transaction of a client of Write to its next; 0: 2 ms
 
@@ -203,6 +204,9 @@ func (l *Lab) settings(m *Member) (product.Settings, error) {
 		if err := s.Add("[" + section + "]\n" + strings.Join(lines, "\n")); err != nil {
 			return nil, err
 		}
+	}
+	if l.config.Follows {
+		s["shards"]["main"].(product.Section)["on_promotion"] = "follow"
 	}
 	if l.config.State {
 		s["shards"]["main"].(product.Section)["state_file"] = l.StateFile(memberName(m.PeerID - 1))

@@ -106,6 +106,7 @@ func (r *Report) splits(ctx context.Context, o Options, c Config, what string, s
 		return nil
 	}
 	c.Program, c.Lines, c.Network = o.Binary, quick, cmp.Or(c.Network, o.Network)
+	c.Follows = true
 	l, err := Start(ctx, c)
 	if err != nil {
 		return err
@@ -146,7 +147,7 @@ const (
 )
 
 func (r *Report) together(ctx context.Context, o Options) (err error) {
-	l, err := Start(ctx, Config{Program: o.Binary, Network: o.Network})
+	l, err := Start(ctx, Config{Program: o.Binary, Network: o.Network, Follows: true})
 	if err != nil {
 		return err
 	}

@@ -75,7 +75,7 @@ func (l *lab) settings(name string, i int, binds []string) (product.Settings, er
 		"fencepost": {"auth_type": "trust", "admin_users": []string{user}, "pool_mode": "transaction", "default_pool_size": poolSize, "event_loops": l.Loops,
 			"max_client_conn": 3 * maxClients, "log_connections": false, "log_disconnections": false, "log_format": "json"},
 		"fleet":     product.FleetSection("fresh", name, i+1, len(binds), binds[i], binds),
-		"shards":    {"main": product.Section{"hosts": hosts, "monitor_user": watcher, "monitor_password": "any"}},
+		"shards":    {"main": product.Section{"hosts": hosts, "monitor_user": watcher, "monitor_password": "any", "on_promotion": "follow"}},
 		"users":     {user: product.Section{"password": "any"}},
 		"databases": {},
 	}

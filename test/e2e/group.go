@@ -36,6 +36,9 @@ type Front struct {
 	Conf     map[string]string // for postgresql.conf
 }
 
+// FollowPromotions is a line of Front.Shard, for a test that changes the primary by promoting a standby beside it.
+const FollowPromotions = `on_promotion = "follow"`
+
 // NewGroup starts both, and returns when the primary is elected and every standby serves reads.
 func NewGroup(t testing.TB, f Front) *Group {
 	t.Helper()

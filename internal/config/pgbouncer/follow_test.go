@@ -185,7 +185,7 @@ func TestInterruptedRequestsOutlastAFailover(t *testing.T) {
 		{readWrite, "", 2 * time.Minute},
 		{readWrite + " failover_max_reconnect=5", "", 5 * time.Second},
 		{readWrite, "failover_max_reconnect = 7", 7 * time.Second},
-		{"\nb = host=a,b" + readWrite, "", 10 * time.Second},
+		{"", "", 2 * time.Minute},
 	} {
 		cfg := mustLoad(t, "host=a,b"+c.line, monitorLogin+c.more)
 		if got := cfg.Failover(cfg.Databases["app"], "u", "u").MaxReconnect; got != c.want {

@@ -454,7 +454,7 @@ func TestLeftoverOnADeposedPrimary(t *testing.T) {
 	for _, cancels := range []bool{false, true} {
 		t.Run(fmt.Sprint("cancel_on_disconnect=", cancels), func(t *testing.T) {
 			t.Parallel()
-			g := NewGroup(t, Front{Standbys: 1, Lines: []string{fmt.Sprint("cancel_on_disconnect = ", cancels)}})
+			g := NewGroup(t, Front{Standbys: 1, Shard: []string{FollowPromotions}, Lines: []string{fmt.Sprint("cancel_on_disconnect = ", cancels)}})
 			g.AwaitStandby("*")
 			c := MustLogin(t, g.Transaction())
 			Must(t, c.Begun("left", 10*time.Minute))

@@ -37,7 +37,7 @@ func suggestsForget(g *Group) {
 // is withdrawn the primary is not trusted again by itself; FORGET says that it is right.
 func TestPromotedCopyAndForget(t *testing.T) {
 	t.Parallel()
-	g := NewGroup(t, Front{Standbys: 2})
+	g := NewGroup(t, Front{Standbys: 2, Shard: []string{FollowPromotions}})
 	primary, copied, standby := g.Nodes[0], g.Nodes[1], g.Nodes[2]
 	w := g.StartWriters("transaction", 1)
 	w.All("promoted copy", g.Promote(copied), copied)

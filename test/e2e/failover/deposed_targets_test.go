@@ -94,7 +94,7 @@ func TestSessionsOnAPromotedStandby(t *testing.T) {
 	g := StartGroup(t, Front{Standbys: 3})
 	first, second, rehearsal := g.Nodes[1], g.Nodes[2], g.Nodes[3]
 	g.Settings.Shard = fmt.Sprintf(`hosts = [%q, %q, %q, { addr = %q, role = "replica" }]`, g.Node.Addr(), first.Addr(), second.Addr(), rehearsal.Addr()) +
-		"\nstandby_balance = \"round_robin\""
+		"\nstandby_balance = \"round_robin\"\n" + FollowPromotions
 	g.Pooler = StartPooler(t, g.Settings)
 	g.Elects(g.Node, "healthy")
 	stays, stray := clientOn(g, first, g.Session(), "prefer-standby", ""), clientOn(g, rehearsal, g.Session(), "any", "")

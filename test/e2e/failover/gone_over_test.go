@@ -69,7 +69,7 @@ func TestHoldEndsWhenTheStandbysGoOver(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			g := NewGroup(t, Front{Standbys: 2, Shard: []string{holdPromotions, stateFile(t)}})
+			g := NewGroup(t, Front{Standbys: 2, Shard: []string{stateFile(t)}})
 			first, second, third := g.Nodes[0], g.Nodes[1], g.Nodes[2]
 			s.before(g)
 			g.Detach(third) // WAL of the old primary from after the promotion would keep it from following
@@ -89,7 +89,7 @@ func TestHoldEndsWhenTheStandbysGoOver(t *testing.T) {
 // A standby that replicated from the promoted server before follows it by itself. The state file keeps that over a restart.
 func TestCascadeEndsNoHoldAfterARestart(t *testing.T) {
 	t.Parallel()
-	g := NewGroup(t, Front{Standbys: 2, Shard: []string{holdPromotions, stateFile(t)}})
+	g := NewGroup(t, Front{Standbys: 2, Shard: []string{stateFile(t)}})
 	primary, copied, cascaded := g.Nodes[0], g.Nodes[1], g.Nodes[2]
 	Must(t, cascaded.Follow(t.Context(), copied))
 	g.Until(copied, "SELECT EXISTS (SELECT FROM pg_stat_replication WHERE state = 'streaming')")

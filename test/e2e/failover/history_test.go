@@ -30,7 +30,7 @@ func rewind(t *testing.T, old, next *pgcluster.Node) {
 // The middle one of cascading standbys is promoted beside the living primary, which pg_rewind then makes a standby.
 func TestCascadeAndRewind(t *testing.T) {
 	t.Parallel()
-	g := StartGroup(t, Front{Standbys: 2})
+	g := StartGroup(t, Front{Standbys: 2, Shard: []string{FollowPromotions}})
 	old, middle, last := g.Nodes[0], g.Nodes[1], g.Nodes[2]
 	Must(t, old.Configure(map[string]string{"wal_log_hints": "on"}))
 	Must(t, old.Restart(t.Context()))

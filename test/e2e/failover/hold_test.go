@@ -11,11 +11,8 @@ import (
 	"fencepost/soak/fleet"
 	"fencepost/soak/rig/pgcluster"
 	"fencepost/soak/rig/poll"
-	"fencepost/soak/rig/product"
 	. "fencepost/test/e2e"
 )
-
-const holdPromotions = `on_promotion = "hold"`
 
 // stateFile is the setting for a state file that lives as long as the test.
 func stateFile(t *testing.T) string {
@@ -65,7 +62,7 @@ func rowsSeen(g *Group) string {
 // copy still runs.
 func TestMistakenPromotionIsHeld(t *testing.T) {
 	t.Parallel()
-	g := NewGroup(t, Front{Standbys: 1, Shard: []string{holdPromotions, stateFile(t)}})
+	g := NewGroup(t, Front{Standbys: 1, Shard: []string{stateFile(t)}})
 	primary, copied := g.Nodes[0], g.Nodes[1]
 	g.Writes(primary)
 	Must(t, g.Cluster.CatchUp(t.Context()))
@@ -98,7 +95,7 @@ func TestMistakenPromotionIsHeld(t *testing.T) {
 // A hold ends in favour of the promoted server when the old primary takes no more writes, or when its standbys go over.
 func TestHoldEndsByItself(t *testing.T) {
 	t.Parallel()
-	g := NewGroup(t, Front{Standbys: 2, Shard: []string{holdPromotions}})
+	g := NewGroup(t, Front{Standbys: 2})
 	first, second, third := g.Nodes[0], g.Nodes[1], g.Nodes[2]
 	g.SQL("GRANT pg_monitor TO " + AppUser)
 	Must(t, g.Cluster.CatchUp(t.Context()))
@@ -118,7 +115,7 @@ func TestHoldEndsByItself(t *testing.T) {
 // A standby that replicates from the promoted one goes over by itself. That is nobody's decision, and ends no hold.
 func TestCascadeEndsNoHold(t *testing.T) {
 	t.Parallel()
-	g := NewGroup(t, Front{Standbys: 2, Shard: []string{holdPromotions}})
+	g := NewGroup(t, Front{Standbys: 2})
 	primary, copied, cascaded := g.Nodes[0], g.Nodes[1], g.Nodes[2]
 	g.SQL("GRANT pg_monitor TO " + AppUser)
 	Must(t, cascaded.Follow(t.Context(), copied))
@@ -133,10 +130,10 @@ func TestCascadeEndsNoHold(t *testing.T) {
 	withShortWait(g, func() { g.NoPrimary("ACCEPT main") })
 }
 
-// A delayed standby is promoted to rescue a table. It is not elected under the default settings either.
+// A delayed standby is promoted to rescue a table. It is not elected with "follow" either.
 func TestDelayedStandbyIsNotFollowed(t *testing.T) {
 	t.Parallel()
-	g := NewGroup(t, Front{Standbys: 1})
+	g := NewGroup(t, Front{Standbys: 1, Shard: []string{FollowPromotions}})
 	primary, delayed := g.Nodes[0], g.Nodes[1]
 	Must(t, g.Cluster.CatchUp(t.Context()))
 	Must(t, delayed.Configure(map[string]string{"recovery_min_apply_delay": "1h"}))
@@ -163,7 +160,7 @@ func TestDelayedStandbyIsNotFollowed(t *testing.T) {
 // One ACCEPT at one member ends the hold of the whole fleet.
 func TestAcceptReachesTheFleet(t *testing.T) {
 	t.Parallel()
-	l := StartFleet(t, fleet.Config{Members: 2, Lines: LoginWait, Change: Sharded(product.Section{"on_promotion": "hold"})})
+	l := StartFleet(t, fleet.Config{Members: 2, Lines: LoginWait})
 	old, next := l.Servers[0], l.Servers[1]
 	if _, err := l.Members[0].Console(t.Context(), "ACCEPT main"); err == nil || !strings.Contains(err.Error(), "nothing to accept") {
 		t.Errorf("ACCEPT beside a primary: %v", err)

@@ -148,7 +148,7 @@ func TestNoTailIsLost(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			g := NewGroup(t, Front{Standbys: 1})
+			g := NewGroup(t, Front{Standbys: 1, Shard: []string{FollowPromotions}})
 			failover(g, g.Node, g.Nodes[1])
 			Same(t, "rows that arrived", g.Value("SELECT count(*)::text FROM written"), "200")
 			Same(t, "lost tails", fmt.Sprint(transitions(g, "lost tail")), "[]")

@@ -16,7 +16,7 @@ func TestMonitorsBorrowALogin(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			g := StartGroup(t, Front{Standbys: 1, Shard: []string{c.shard}})
+			g := StartGroup(t, Front{Standbys: 1, Shard: []string{c.shard, FollowPromotions}})
 			g.Pooler = StartPooler(t, g.Settings)
 			g.Writes(g.Node)
 			next := g.Nodes[1]

@@ -32,7 +32,7 @@ func upgradable(t *testing.T) (dir string, lines []string) {
 func hooked(t *testing.T, stateFile bool) (g *Group, dir string) {
 	t.Helper()
 	dir, lines := upgradable(t)
-	shard := []string{`sources = [{ url = "webhook", secret = "` + hookSecret + `" }]`, `source_ttl = "1h"`, `failover_policy = "refuse"`, `evidence_ttl = "1m"`}
+	shard := []string{FollowPromotions, `sources = [{ url = "webhook", secret = "` + hookSecret + `" }]`, `source_ttl = "1h"`, `failover_policy = "refuse"`, `evidence_ttl = "1m"`}
 	if stateFile {
 		shard = append(shard, fmt.Sprintf("state_file = %q", filepath.Join(dir, "main.state")))
 	}

@@ -19,7 +19,8 @@ func TestTimedPromotedBesideTheLiving(t *testing.T) {
 	for _, reads := range []bool{false, true} {
 		t.Run(fmt.Sprintf("reads %t", reads), func(t *testing.T) {
 			t.Parallel()
-			l := StartFleet(t, fleet.Config{Members: 1, Alone: true, Change: Sharded(product.Section{"role_check_interval": "5s", "evidence_ttl": "10s"})})
+			l := StartFleet(t, fleet.Config{Members: 1, Alone: true, Follows: true,
+				Change: Sharded(product.Section{"role_check_interval": "5s", "evidence_ttl": "10s"})})
 			old, next := l.Servers[0], l.Servers[1]
 			lasts := make([]time.Duration, 3)
 			for i := range lasts {

@@ -39,7 +39,8 @@ var relistings = []struct {
 	{"another order for one", []string{database("transaction", "hosts = [B, A]"), database("session", "hosts = [A, B]")}},
 	{"and for the other", []string{database("transaction", "hosts = [B, A]"), database("session", "hosts = [B, A]")}},
 	{"one more host", []string{database("transaction", "hosts = [A, B, C]"), database("session", "hosts = [A, B, C]")}},
-	{"a shard of another name", []string{"[shards.other]\nhosts = [A, B]", database("transaction", `shard = "other"`), database("session", `shard = "other"`)}},
+	{"a shard of another name", []string{"[shards.other]\nhosts = [A, B]\n" + FollowPromotions,
+		database("transaction", `shard = "other"`), database("session", `shard = "other"`)}},
 }
 
 func TestRenamedShardLeavesAFrozenStandby(t *testing.T) {

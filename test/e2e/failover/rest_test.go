@@ -9,7 +9,7 @@ import (
 // A standby is promoted while the shard rests, and no timer will have it asked: whatever a client sends first stays away from the old primary.
 func TestFirstWriteAfterARest(t *testing.T) {
 	t.Parallel()
-	g := NewGroup(t, Front{Standbys: 1, Shard: []string{`role_check_interval = "5m"`, `evidence_ttl = "15m"`, `unhealthy_after = "20m"`}})
+	g := NewGroup(t, Front{Standbys: 1, Shard: []string{FollowPromotions, `role_check_interval = "5m"`, `evidence_ttl = "15m"`, `unhealthy_after = "20m"`}})
 	old, next := g.Nodes[0], g.Nodes[1]
 	const insert = "INSERT INTO written VALUES ('refused', pg_backend_pid())"
 	pooled := clientOn(g, old, g.Transaction(), "read-write", "")

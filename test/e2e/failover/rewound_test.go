@@ -16,7 +16,7 @@ func TestHoldEndsWhenTheOldPrimaryFollows(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			g := StartGroup(t, Front{Standbys: 2, Shard: []string{stateFile(t)}})
+			g := StartGroup(t, Front{Standbys: 2, Shard: []string{FollowPromotions, stateFile(t)}})
 			old, next := g.Nodes[0], g.Nodes[1]
 			Must(t, old.Configure(map[string]string{"wal_log_hints": "on", "wal_keep_size": "64MB", "wal_retrieve_retry_interval": "100ms"}))
 			Must(t, old.Restart(t.Context()))
@@ -56,7 +56,7 @@ func TestFleetResumesWhenTheOldPrimaryFollows(t *testing.T) {
 // The operator rejects a promotion, and then decides for that server after all.
 func TestBarEndsWhenTheLastPrimaryFollows(t *testing.T) {
 	t.Parallel()
-	g := NewGroup(t, Front{Standbys: 1, Shard: []string{holdPromotions}})
+	g := NewGroup(t, Front{Standbys: 1})
 	old, rejected := g.Nodes[0], g.Nodes[1]
 	Promoted(t, rejected)
 	holdsWrites(g, old, rejected)

@@ -78,7 +78,7 @@ func TestRollbacksAreNoLostCommits(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			g := NewGroup(t, Front{Standbys: 1, Shard: []string{holdPromotions}})
+			g := NewGroup(t, Front{Standbys: 1})
 			old, heir := g.Nodes[0], g.Nodes[1]
 			c.failover(g, old, heir)
 			g.Elects(heir, "healthy")

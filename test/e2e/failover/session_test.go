@@ -42,7 +42,7 @@ func TestFailoverSessionMode(t *testing.T) {
 	for _, how := range []string{"promoted beside the living primary", "promoted while the primary stands still"} {
 		t.Run(how, func(t *testing.T) {
 			t.Parallel()
-			g := NewGroup(t, Front{Standbys: 2})
+			g := NewGroup(t, Front{Standbys: 2, Shard: []string{FollowPromotions}})
 			old, next, reader := g.Nodes[0], g.Nodes[1], g.Nodes[2]
 			reads := MustLogin(t, g.Session(), "options", "-c fencepost.target=standby")
 			by, err := reads.Where(false)

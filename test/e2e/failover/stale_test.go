@@ -91,7 +91,7 @@ func answerTo(g *Group, command string) (answer string) {
 // A standby that was cut off is promoted beside the primary. No absence of the primary gives it the writes.
 func TestStaleCopyWaitsWhileThePrimaryRestarts(t *testing.T) {
 	t.Parallel()
-	g := NewGroup(t, Front{Standbys: 1, Shard: []string{holdPromotions, stateFile(t)}})
+	g := NewGroup(t, Front{Standbys: 1, Shard: []string{stateFile(t)}})
 	primary, copied := g.Nodes[0], g.Nodes[1]
 	promoteStale(g, primary.Addr(), copied)
 	Must(t, primary.Stop(t.Context(), pgcluster.Fast))
@@ -110,7 +110,7 @@ func TestStaleCopyWaitsWhileThePrimaryRestarts(t *testing.T) {
 // The standby was cut off while nobody wrote, so the rows that it lacks are new when it is promoted.
 func TestCopyThatWasCutOffLongBeforeItsMissingRows(t *testing.T) {
 	t.Parallel()
-	g := NewGroup(t, Front{Standbys: 1, Shard: []string{holdPromotions}})
+	g := NewGroup(t, Front{Standbys: 1})
 	primary, copied := g.Nodes[0], g.Nodes[1]
 	g.Detach(copied)
 	g.Seen(copied)
@@ -127,7 +127,7 @@ func TestCopyThatWasCutOffLongBeforeItsMissingRows(t *testing.T) {
 // The standby is cut off and promoted while Fencepost is down, and there is no state file.
 func TestCopyThatWasPromotedUnseen(t *testing.T) {
 	t.Parallel()
-	g := NewGroup(t, Front{Standbys: 1, Shard: []string{holdPromotions}})
+	g := NewGroup(t, Front{Standbys: 1})
 	primary, copied := g.Nodes[0], g.Nodes[1]
 	g.Detach(copied)
 	acknowledge(g)
@@ -141,7 +141,7 @@ func TestCopyThatWasPromotedUnseen(t *testing.T) {
 
 func TestStaleCopyWaitsWhileAProxyRestarts(t *testing.T) {
 	t.Parallel()
-	g := StartGroup(t, Front{Standbys: 1, Shard: []string{`unhealthy_after = "3s"`}})
+	g := StartGroup(t, Front{Standbys: 1, Shard: []string{FollowPromotions, `unhealthy_after = "3s"`}})
 	primary, copied := g.Nodes[0], g.Nodes[1]
 	proxy := StartRelay(t, primary.Addr())
 	g.Settings.Shard = strings.Replace(g.Settings.Shard, primary.Addr(), proxy.Addr(), 1)
@@ -165,7 +165,7 @@ func TestStaleCopyWaitsWhileAProxyRestarts(t *testing.T) {
 // The primary dies during the hold, and its other standby is promoted. That one gets the copy's timeline number, and the writes.
 func TestFailoverBesideAStaleCopy(t *testing.T) {
 	t.Parallel()
-	g := NewGroup(t, Front{Standbys: 2})
+	g := NewGroup(t, Front{Standbys: 2, Shard: []string{FollowPromotions}})
 	primary, copied, standby := g.Nodes[0], g.Nodes[1], g.Nodes[2]
 	promoteStale(g, primary.Addr(), copied)
 	Must(t, primary.Stop(t.Context(), pgcluster.Fast))
@@ -178,7 +178,7 @@ func TestFailoverBesideAStaleCopy(t *testing.T) {
 // The copy hangs when the operator runs FORGET, and wakes before the next election.
 func TestForgetRejectsACopyThatHangs(t *testing.T) {
 	t.Parallel()
-	for name, policy := range map[string]string{"follow": "", "hold": holdPromotions} {
+	for name, policy := range map[string]string{"follow": FollowPromotions, "hold": ""} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			g := NewGroup(t, Front{Standbys: 1, Shard: []string{policy, stateFile(t)}})
@@ -205,7 +205,7 @@ func TestForgetRejectsACopyThatHangs(t *testing.T) {
 // FORGET while the primary is away rejects the held copy, and a second one does not undo that.
 func TestForgetTwiceWhileThePrimaryIsAway(t *testing.T) {
 	t.Parallel()
-	g := NewGroup(t, Front{Standbys: 1})
+	g := NewGroup(t, Front{Standbys: 1, Shard: []string{FollowPromotions}})
 	primary, copied := g.Nodes[0], g.Nodes[1]
 	promoteStale(g, primary.Addr(), copied)
 	Must(t, primary.Stop(t.Context(), pgcluster.Fast))
@@ -236,7 +236,7 @@ func TestForgetSaysThatItElectsABarredServer(t *testing.T) {
 // After a failover the running primary is listed under another address, and Fencepost restarts with its state file.
 func TestPrimaryAtAnotherAddress(t *testing.T) {
 	t.Parallel()
-	g := NewGroup(t, Front{Standbys: 1, Shard: []string{holdPromotions, stateFile(t)}})
+	g := NewGroup(t, Front{Standbys: 1, Shard: []string{stateFile(t)}})
 	first, second := g.Nodes[0], g.Nodes[1]
 	Must(t, first.Stop(t.Context(), pgcluster.Fast))
 	g.Promote(second)

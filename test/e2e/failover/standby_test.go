@@ -16,7 +16,7 @@ import (
 // transaction mode its next one runs elsewhere. Who only prefers a standby stays.
 func TestStandbyPromoted(t *testing.T) {
 	t.Parallel()
-	g := NewGroup(t, Front{Standbys: 2, Shard: []string{`standby_balance = "round_robin"`}})
+	g := NewGroup(t, Front{Standbys: 2, Shard: []string{`standby_balance = "round_robin"`, FollowPromotions}})
 	next, other := g.Nodes[1], g.Nodes[2]
 	at := func(where Place, target string) *Raw { return clientOn(g, next, where, target, "") }
 	idle, busy, prefers, moves := at(g.Session(), "standby"), at(g.Session(), "standby"), at(g.Session(), "prefer-standby"), at(g.Transaction(), "standby")

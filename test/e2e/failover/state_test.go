@@ -16,7 +16,7 @@ func TestFailoverWithSessionState(t *testing.T) {
 	for _, how := range []string{"beside the living primary", "after a crash"} {
 		t.Run(how, func(t *testing.T) {
 			t.Parallel()
-			g := NewGroup(t, Front{Standbys: 1, Lines: []string{"default_pool_size = 10"}})
+			g := NewGroup(t, Front{Standbys: 1, Shard: []string{FollowPromotions}, Lines: []string{"default_pool_size = 10"}})
 			old, next := g.Nodes[0], g.Nodes[1]
 			g.SQL("GRANT pg_monitor TO "+AnyUser, LeaveFunction)
 			Must(t, g.Cluster.CatchUp(t.Context()))

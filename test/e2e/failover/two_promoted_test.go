@@ -22,7 +22,7 @@ func TestTwoPromotedAtOnce(t *testing.T) {
 	for _, cut := range []bool{false, true} {
 		t.Run(fmt.Sprintf("cut %t", cut), func(t *testing.T) {
 			t.Parallel()
-			l := StartFleet(t, fleet.Config{Standbys: 2, Lines: []string{`query_wait_timeout = "2s"`}})
+			l := StartFleet(t, fleet.Config{Standbys: 2, Follows: true, Lines: []string{`query_wait_timeout = "2s"`}})
 			one, two := l.Servers[1], l.Servers[2]
 			all := WriteAll(t, l, 3, l.Servers[0])
 			for _, m := range l.Members { // sessions keep the connection that they have

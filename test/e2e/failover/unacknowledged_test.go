@@ -8,7 +8,6 @@ import (
 
 	"fencepost/soak/fleet"
 	"fencepost/soak/rig/pgcluster"
-	"fencepost/soak/rig/product"
 	. "fencepost/test/e2e"
 )
 
@@ -47,8 +46,8 @@ func (h brokenReplication) start(t *testing.T) *Group {
 	if h.hasC {
 		front.Standbys++
 	}
-	if !h.follows {
-		front.Shard = append(front.Shard, holdPromotions)
+	if h.follows {
+		front.Shard = append(front.Shard, FollowPromotions)
 	}
 	if h.keepsState {
 		front.Shard = append(front.Shard, stateFile(t))
@@ -161,7 +160,7 @@ func TestSynchronousFailoverThatLostCommitsIsHeld(t *testing.T) {
 
 // holdInFleet cuts off all standbys, lets the primary commit, and promotes the first standby. The group has no pooler.
 func holdInFleet(t *testing.T, names string) (*fleet.Lab, *Group) {
-	l := StartFleet(t, fleet.Config{Members: 2, Standbys: 2, Lines: LoginWait, Change: Sharded(product.Section{"on_promotion": "hold"})})
+	l := StartFleet(t, fleet.Config{Members: 2, Standbys: 2, Lines: LoginWait})
 	g := &Group{Lab: &Lab{T: t, Node: l.Servers[0].Node, DB: fleet.Database}}
 	for _, s := range l.Servers {
 		g.Nodes = append(g.Nodes, s.Node)

@@ -21,7 +21,7 @@ type heldUpgrade struct {
 func newHeldUpgrade(t *testing.T, oldProgram string, shard ...string) heldUpgrade {
 	t.Helper()
 	_, lines := upgradable(t)
-	g := StartGroup(t, Front{Standbys: 1, Shard: append(shard, holdPromotions), Lines: lines})
+	g := StartGroup(t, Front{Standbys: 1, Shard: append(shard, `on_promotion = "hold"`), Lines: lines})
 	settings := g.Settings
 	settings.Program = oldProgram
 	g.Pooler = StartPooler(t, settings)
@@ -136,7 +136,7 @@ func TestUpgradeWithoutStateFileKeepsTheFailover(t *testing.T) {
 // The last release writes a state file that this version obeys, and obeys the one that this version writes.
 func TestStateFileGoesBothWays(t *testing.T) {
 	t.Parallel()
-	g := StartGroup(t, Front{Standbys: 1, Shard: []string{stateFile(t)}})
+	g := StartGroup(t, Front{Standbys: 1, Shard: []string{stateFile(t), FollowPromotions}})
 	released, _ := ReleasedProgram(t)
 	knowsLastPrimary := func() {
 		t.Helper()

@@ -31,7 +31,7 @@ func TestTimedFleetSplitBrain(t *testing.T) {
 	}{"cut off": {}, "frozen": {split: fleet.Split{Freeze: true}}, "control": {alone: true}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			l := StartFleet(t, fleet.Config{Alone: c.alone, Lines: []string{`query_wait_timeout = "1s"`}})
+			l := StartFleet(t, fleet.Config{Alone: c.alone, Follows: true, Lines: []string{`query_wait_timeout = "1s"`}})
 			r, err := l.SplitBrain(t.Context(), c.split)
 			Must(t, err)
 			t.Log(r)

@@ -32,6 +32,7 @@ func TestTimedAddressMovesInAFleet(t *testing.T) {
 func leftBehind(t *testing.T, how fleet.Left) fleet.SplitResult {
 	c := how.Config()
 	c.Lines = LoginWait
+	c.Follows = true
 	r, err := StartFleet(t, c).LeftBehind(t.Context(), how)
 	Must(t, err)
 	t.Log(r)
@@ -42,7 +43,7 @@ func leftBehind(t *testing.T, how fleet.Left) fleet.SplitResult {
 // itself that no other server was promoted.
 func TestIsolatedMember(t *testing.T) {
 	t.Parallel()
-	l := StartFleet(t, fleet.Config{Lines: LoginWait, Fleet: []string{`isolated = "fence"`}})
+	l := StartFleet(t, fleet.Config{Follows: true, Lines: LoginWait, Fleet: []string{`isolated = "fence"`}})
 	m, old, next := l.Members[0], l.Servers[0], l.Servers[1]
 	for _, o := range l.Members[1:] {
 		Must(t, l.Net.Cut(m.Name, o.Name))

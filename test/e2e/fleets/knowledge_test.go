@@ -21,7 +21,7 @@ import (
 // A member knows of a promotion only by a report, and then finds the old primary behind the reported address.
 func TestReportOutlastsAnAddressThatLeadsBack(t *testing.T) {
 	t.Parallel()
-	l := StartFleet(t, fleet.Config{Members: 2, Lines: LoginWait})
+	l := StartFleet(t, fleet.Config{Follows: true, Members: 2, Lines: LoginWait})
 	m, old, next, ports := l.Members[0], l.Servers[0], l.Servers[1], l.Net.(*network.Ports)
 	w := WriteAll(t, l, 2, old)[0]
 	Must(t, l.Net.Cut(m.Name, l.ServerName(next)))
@@ -56,7 +56,7 @@ func TestReportOutlastsAnAddressThatLeadsBack(t *testing.T) {
 // then renamed, and no other member repeats the report under the new name.
 func TestRenamedShardKeepsAnEarlyReport(t *testing.T) {
 	t.Parallel()
-	l := StartFleet(t, fleet.Config{Members: 2, Lines: LoginWait, Fleet: []string{`fleet_join_wait = "5m"`}})
+	l := StartFleet(t, fleet.Config{Follows: true, Members: 2, Lines: LoginWait, Fleet: []string{`fleet_join_wait = "5m"`}})
 	m, old, next := l.Members[0], l.Servers[0], l.Servers[1]
 	Must(t, m.Stop())
 	for _, s := range l.Servers {
@@ -94,7 +94,7 @@ func TestRenamedShardKeepsAnEarlyReport(t *testing.T) {
 
 // listing has the first member list the standby in another way than the second does.
 func listing(standby func(addr string) []any) fleet.Config {
-	return fleet.Config{Members: 2, Lines: LoginWait, Change: func(i int, s product.Settings) {
+	return fleet.Config{Follows: true, Members: 2, Lines: LoginWait, Change: func(i int, s product.Settings) {
 		if main := s["shards"]["main"].(product.Section); i == 0 {
 			all := main["hosts"].([]string)
 			main["hosts"] = append([]any{all[0]}, standby(all[1])...)

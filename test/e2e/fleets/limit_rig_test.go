@@ -42,7 +42,7 @@ func withLimit(limit int) func(int, product.Settings) {
 }
 
 func startLimited(t testing.TB, members, limit int) limited {
-	return limited{StartFleet(t, fleet.Config{Members: members, Fleet: patientJoin, Change: withLimit(limit)}), t}
+	return limited{StartFleet(t, fleet.Config{Follows: true, Members: members, Fleet: patientJoin, Change: withLimit(limit)}), t}
 }
 
 // namedURL gives a client the member's name as its application_name, by which a census knows its connection.

@@ -27,7 +27,7 @@ func outdate(t *testing.T, l *fleet.Lab, standby *fleet.Server) {
 
 // One member is cut off from the primary when a stale standby is promoted. It has a second to hear that the other one holds the writes.
 func TestTimedStaleCopyAtAMemberThatIsCutOff(t *testing.T) {
-	l := StartFleet(t, fleet.Config{Members: 2, Lines: LoginWait})
+	l := StartFleet(t, fleet.Config{Members: 2, Follows: true, Lines: LoginWait})
 	primary, copied, cutOff := l.Servers[0], l.Servers[1], l.Members[0]
 	outdate(t, l, copied)
 	Must(t, l.Net.Cut(cutOff.Name, l.ServerName(primary)))
@@ -49,7 +49,7 @@ func TestStaleCopyWaitsAtEveryMember(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			ctx := t.Context()
-			l := StartFleet(t, fleet.Config{Members: 2, Programs: programs, Lines: LoginWait})
+			l := StartFleet(t, fleet.Config{Members: 2, Follows: true, Programs: programs, Lines: LoginWait})
 			primary, copied, restarted := l.Servers[0], l.Servers[1], l.Members[0]
 			allShow := func(column, part string) {
 				t.Helper()

@@ -66,7 +66,7 @@ func TestLogNamesAMissingDatabase(t *testing.T) {
 // A login whose auth_query loses its connection, or hangs on a primary that is replaced, is answered by another server. The election has to come within
 // the query's five seconds, so this is a timed test.
 func TestTimedLookupsSurviveFailovers(t *testing.T) {
-	g := NewGroup(t, Front{Standbys: 1, Lines: []string{`auth_type = "password"`, `auth_user = "` + AnyUser + `"`,
+	g := NewGroup(t, Front{Standbys: 1, Shard: []string{FollowPromotions}, Lines: []string{`auth_type = "password"`, `auth_user = "` + AnyUser + `"`,
 		`auth_query = "SELECT $1::text, 'secret' FROM pg_advisory_xact_lock_shared(1)"`}})
 	g.Hold()
 	for _, event := range []func(){

@@ -35,7 +35,7 @@ type victim struct {
 func start(t *testing.T, change func(product.Settings)) *victim {
 	b, err := planted()
 	Must(t, err)
-	l := StartFleet(t, fleet.Config{Programs: []string{b.program}, Members: 2, State: true,
+	l := StartFleet(t, fleet.Config{Programs: []string{b.program}, Members: 2, State: true, Follows: true,
 		Lines: []string{fmt.Sprint("default_pool_size = ", poolSize), `stats_period = "1s"`},
 		Change: func(_ int, s product.Settings) {
 			s["shards"]["other"] = product.Section{"hosts": product.AnyRole(firstHost(s))}

@@ -25,7 +25,7 @@ func TestSessionFollowsAFailover(t *testing.T) {
 // The old primary goes on running and would accept every write.
 func TestOldPrimaryGetsNoWrites(t *testing.T) {
 	t.Parallel()
-	g := NewGroup(t, Front{Standbys: 1})
+	g := NewGroup(t, Front{Standbys: 1, Shard: []string{FollowPromotions}})
 	old, next := g.Nodes[0], g.Nodes[1]
 	g.Writes(old)
 
