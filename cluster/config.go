@@ -17,6 +17,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/cluster/evidence"
+	"fencepost/internal/config"
 	"fencepost/internal/dns"
 	"fencepost/internal/guard"
 )
@@ -42,7 +43,8 @@ type Config struct {
 	Keys     [][]byte
 	JoinWait time.Duration // before a member that starts is ready on its own; 0: it does not wait
 	Size     int           // fleet_size; above 1 a member waits for others though Join is empty
-	Fence    bool          // a member that hears less than half of the roll, or no other member, may have to stop granting writes (isolated = "fence")
+	// Isolated says when a member that hears too few others stops granting writes. The zero value is like config.IsolatedServe.
+	Isolated config.Isolation
 
 	ServerLimit int        // fleet_max_server_connections; 0: none
 	Pools       LocalPools // may be nil if there is never a ServerLimit

@@ -260,7 +260,7 @@ func (f *fleet) configure(now time.Time) {
 	if c == nil {
 		return
 	}
-	f.cfg.Join, f.cfg.Size, f.cfg.Fence = c.Join, c.Size, c.Fence
+	f.cfg.Join, f.cfg.Size, f.cfg.Isolated = c.Join, c.Size, c.Isolated
 	f.cfg.ServerLimit = c.ServerLimit
 	f.cfg.HasUnmonitoredHosts = c.HasUnmonitoredHosts
 	setKeys(f.keys, c.Keys)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"fencepost/cluster/membership"
+	"fencepost/internal/config"
 
 	"github.com/asynkron/protoactor-go/actor"
 )
@@ -148,7 +149,8 @@ func (s *subscriber) sendMembers(ctx actor.Context, m Members) {
 		wasKept := a.UpdatedAt.Sub(b.UpdatedAt).Abs() > time.Minute // The time jitters with each merge, and jumps with membership.PostponeExpiry.
 		return a.Boot == b.Boot && a.PresenceChanges == b.PresenceChanges && a.LockUse == b.LockUse && !wasKept
 	}
-	if m.Quorum != s.members.Quorum || !slices.Equal(s.members.Addrs, m.Addrs) || !slices.EqualFunc(s.members.Missing, m.Missing, isSameRun) {
+	isSameRule := m.Quorum == s.members.Quorum && m.IsStrict == s.members.IsStrict
+	if !isSameRule || !slices.Equal(s.members.Addrs, m.Addrs) || !slices.EqualFunc(s.members.Missing, m.Missing, isSameRun) {
 		s.members = m
 		ctx.Send(s.to, &m)
 	}
@@ -157,7 +159,7 @@ func (s *subscriber) sendMembers(ctx actor.Context, m Members) {
 func (f *fleet) membership() Members {
 	missing, _ := f.missingMembers()
 	writtenOff := slices.DeleteFunc(f.runsToCheckByLock(), func(e membership.Entry) bool { return !e.HasLeft() })
-	return Members{Addrs: f.roster.reached(), Quorum: f.quorum(), Missing: append(missing, writtenOff...)}
+	return Members{Addrs: f.roster.reached(), Quorum: f.quorum(), IsStrict: f.cfg.Isolated == config.IsolatedFence, Missing: append(missing, writtenOff...)}
 }
 
 func (f *fleet) sayReady(ctx actor.Context, s *subscriber) {

@@ -8,6 +8,7 @@ import (
 
 	"fencepost/cluster/evidence"
 	"fencepost/cluster/membership"
+	"fencepost/internal/config"
 	"fencepost/internal/metrics"
 	"fencepost/internal/role"
 )
@@ -88,6 +89,8 @@ type (
 	Members struct {
 		Addrs  []netip.AddrPort
 		Quorum int
+		// IsStrict is set for isolated = "fence": see evidence.MembersHeard.
+		IsStrict bool
 		// Missing are for the state file, because all members that know of them may restart at once. Those that were written off follow.
 		Missing []membership.Entry
 	}
@@ -180,7 +183,7 @@ type (
 		Keys [][]byte
 		Size int
 		// These are as in Config.
-		Fence               bool
+		Isolated            config.Isolation
 		ServerLimit         int
 		HasUnmonitoredHosts bool
 	}

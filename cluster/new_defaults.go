@@ -7,7 +7,7 @@ import (
 
 // newDefaults has the compared settings whose default is another one in the previous release. Members with one and the same file differ in
 // them until an upgrade is over, which is no reason for an alarm.
-var newDefaults = map[string]string{"on_promotion": "hold"}
+var newDefaults = map[string]string{"on_promotion": "hold", "isolated": "auto"}
 
 // comparableSettingsRows returns the rows of settings, from or for m, that the two members compare. If m runs the previous release, it leaves
 // out those in which this member has a new default.

@@ -11,6 +11,7 @@ import (
 	"fencepost/cluster/evidence"
 	"fencepost/cluster/fleetorders"
 	"fencepost/cluster/membership"
+	"fencepost/internal/config"
 )
 
 // This file keeps the roster current, and exchanges the roster and the fleet orders with the other members.
@@ -54,15 +55,27 @@ func (f *fleet) effectiveFleetSize(inContact int) int {
 }
 
 // quorum returns how many members, including this one, must be in contact for this member not to be isolated. That is half of the fleet,
-// rounded up, and at least two. It returns 0 if isolation does not stop writes, or if the fleet has only one member.
+// rounded up, and at least two. It returns 0 if isolation does not stop writes, or if the fleet is too small for that.
 func (f *fleet) quorum() int {
-	if !f.cfg.Fence {
-		return 0
-	}
 	missing, unknown := f.missingMembers()
 	inContact := 1 + len(f.roster.reached())
-	size := min(f.effectiveFleetSize(inContact), inContact+len(missing)+unknown)
-	if size < 2 {
+	size := inContact + len(missing)
+	switch f.cfg.Isolated {
+	case config.IsolatedFence:
+		size = min(size+unknown, f.effectiveFleetSize(inContact))
+		if size < 2 {
+			return 0
+		}
+	case config.IsolatedAuto:
+		// Members that were never seen do not count, because a blocked port or a wrong fleet_size must not stop writes. A process that has
+		// not joined yet knows the missing members from a state file. Nobody has replaced those, so a restart does not lift the fence.
+		if f.joined {
+			size = min(size, f.effectiveFleetSize(inContact))
+		}
+		if size < 3 { // One of two members cannot tell whether it is cut off or the survivor.
+			return 0
+		}
+	default:
 		return 0
 	}
 	return max(2, (size+1)/2)

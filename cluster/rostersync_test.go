@@ -11,13 +11,14 @@ import (
 	"fencepost/cluster/evidence"
 	"fencepost/cluster/fleetorders"
 	"fencepost/cluster/membership"
+	"fencepost/internal/config"
 )
 
 // threeMembers runs a test with members that fence themselves when they are isolated.
 func threeMembers(t *testing.T, size int, test func(*testing.T, *memnet, []*proxy)) {
 	bubble(t, func(t *testing.T) {
 		n := newMemnet(1)
-		proxies := memFleet(t, n, 3, func(_ int, c *Config) { c.Size, c.Fence = size, true })
+		proxies := memFleet(t, n, 3, func(_ int, c *Config) { c.Size, c.Isolated = size, config.IsolatedFence })
 		defer closeAll(proxies)
 		eventually(t, 30*time.Second, "all see all", func() bool { return whole(proxies) })
 		test(t, n, proxies)
@@ -106,7 +107,7 @@ func TestReplacedMembersIsolateNobody(t *testing.T) {
 func TestMinorityOfAGrownFleetIsIsolated(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		n := newMemnet(1)
-		proxies := memFleet(t, n, 7, func(_ int, c *Config) { c.Size, c.Fence = 2, true })
+		proxies := memFleet(t, n, 7, func(_ int, c *Config) { c.Size, c.Isolated = 2, config.IsolatedFence })
 		defer closeAll(proxies)
 		eventually(t, 30*time.Second, "all see all", func() bool { return whole(proxies) })
 		n.split(addrs(proxies[:3]), addrs(proxies[3:]))

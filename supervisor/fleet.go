@@ -28,7 +28,7 @@ func (s *Fencepost) fleetConfig(f *config.Fleet, process *config.Fencepost) (clu
 	}
 	advertise := fleetAdvertiseAddress(f, bind)
 	c := cluster.Config{Name: f.Name, Member: member, PeerID: uint32(process.PeerID), Version: s.version, AdminAddr: process.AdminHTTP, Bind: bind, Advertise: advertise,
-		Join: f.Join, Keys: f.EncryptionKeys(), JoinWait: f.JoinWait, Size: f.Size, Fence: f.Isolated == config.IsolatedFence, Orders: &s.orders, Log: s.log}
+		Join: f.Join, Keys: f.EncryptionKeys(), JoinWait: f.JoinWait, Size: f.Size, Isolated: f.Isolated, Orders: &s.orders, Log: s.log}
 	c.ServerLimit, c.Pools = f.MaxServerConnections, fleetPoolLimiter{s.budgets}
 	c.Boot = cluster.NewBoot()
 	if c.PeerID == 0 {
@@ -107,7 +107,7 @@ func (s *Fencepost) reloadFleet(cfg *config.Config) {
 		return
 	}
 	f := cfg.Fleet
-	s.system.Root.Send(s.tree.fleet, &cluster.Configure{Join: f.Join, Keys: f.EncryptionKeys(), Size: f.Size, Fence: f.Isolated == config.IsolatedFence,
+	s.system.Root.Send(s.tree.fleet, &cluster.Configure{Join: f.Join, Keys: f.EncryptionKeys(), Size: f.Size, Isolated: f.Isolated,
 		ServerLimit: f.MaxServerConnections, HasUnmonitoredHosts: hasUnmonitoredHosts(cfg)})
 	s.system.Root.Send(s.tree.fleet, settingsToCompare(cfg))
 }

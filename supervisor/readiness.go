@@ -43,10 +43,18 @@ func (s *Fencepost) watchReadiness() {
 		case <-every:
 			earlier := s.Readiness()
 			verdict := s.decideReadiness(&watch)
+			verdict.IsIsolated = isIsolated(s.Shards())
 			current.Store(&verdict)
 			s.logReadinessChange(earlier, verdict)
 		}
 	}
+}
+
+// isIsolated reports whether isolation has left this member without a primary. With a primary in another shard it stays ready, because it
+// may be the last member that serves that shard.
+func isIsolated(shards []ask.ShardRef) bool {
+	return slices.ContainsFunc(shards, func(ref ask.ShardRef) bool { return ref.Availability.IsIsolated }) &&
+		!slices.ContainsFunc(shards, func(ref ask.ShardRef) bool { return ref.Availability.HasPrimary })
 }
 
 func (s *Fencepost) decideReadiness(watch *readiness.LocalLossDetector) readiness.RedirectDecision {

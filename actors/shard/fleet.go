@@ -27,6 +27,9 @@ type peers struct {
 	judges       bool                  // there is something of others to judge
 	lacksMark    bool                  // what the fleet was told last; see publishLivenessLockStatus
 
+	quorum           int // of the last cluster.Members
+	membersOnPrimary int // how many members had their liveness lock on the primary at the last scan
+
 	ownOrderAt    time.Time // when the last FORGET was given on this member's own console
 	tookOverAt    time.Time // when another member's generation was last adopted
 	barsPublished time.Time // see publishUnreachableBans
@@ -108,7 +111,10 @@ func (a *decider) feedJudge(now time.Time) {
 		return
 	}
 	v := a.election.View()
-	a.judge(now, evidence.Decided{Elected: v.Elected, Floor: v.Floor, Silence: a.mem.settings.Election.SeatTTL(), Seat: v.Seat, Standing: a.election.IdentityConfidence()})
+	a.judge(now, evidence.Decided{
+		Elected: v.Elected, Floor: v.Floor, Silence: a.mem.settings.Election.SeatTTL(), Seat: v.Seat, Standing: a.election.IdentityConfidence(),
+		IsConfirmedByManager: a.election.IsConfirmedByManager(now), NotRunning: a.hostsNotRunning(),
+	})
 	for _, h := range a.list {
 		o := a.election.Last(h.Host)
 		if !o.Asked.IsZero() && a.mem.peers.published[h.Host].conclusions != a.conclusionsAbout(o) {
@@ -268,7 +274,24 @@ func (a *decider) hearMembers(now time.Time, m *cluster.Members) {
 		r.MemberAddrs.Replace(now, present)
 	}
 	a.mergeRecord(now, election.Learnt{Record: r})
-	a.judge(now, evidence.MembersHeard{Heard: len(m.Addrs) + 1, Quorum: m.Quorum, TTL: a.mem.settings.Election.TTL})
+	a.mem.peers.quorum = m.Quorum
+	a.judge(now, evidence.MembersHeard{Heard: len(m.Addrs) + 1, Quorum: m.Quorum, TTL: a.mem.settings.Election.TTL, IsStrict: m.IsStrict})
+}
+
+// hostsNotRunning returns the hosts at which no server is known to run, so that none can have been promoted there.
+func (a *decider) hostsNotRunning() (hosts []role.Host) {
+	// If enough members are connected to the primary, only the fleet's port is blocked. A machine that reboots is then silent, not cut off.
+	isNetworkWhole := a.mem.peers.membersOnPrimary >= a.mem.peers.quorum
+	for _, h := range a.list {
+		w := a.monitors.hosts[h.Host]
+		// A refused connection is not enough, because a firewall may refuse it.
+		hasShutDown := w != nil && w.shutdownAt.After(w.asked)
+		isStillDown := hasShutDown && (isNetworkWhole || !w.mayBeRunningUnreachable())
+		if isStillDown || a.election.IsUnusedAddress(h.Host) {
+			hosts = append(hosts, h.Host)
+		}
+	}
+	return hosts
 }
 
 // isolate: this member may have been cut off from the others together with an old primary, or is so no longer.

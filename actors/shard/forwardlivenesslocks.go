@@ -1,6 +1,8 @@
 package shard
 
 import (
+	"slices"
+
 	"fencepost/actors/monitor"
 	"fencepost/actors/shard/election"
 	"fencepost/cluster"
@@ -27,6 +29,9 @@ func (a *decider) requestLivenessLocks() {
 func (a *decider) forwardLivenessLocks(m *monitor.Marks) {
 	view := a.election.View()
 	look := membership.LockScan{Shard: a.cfg.Shard.Name, At: m.Asked, LockKeys: m.Marks, PrimaryElectedAt: view.Since}
+	if m.Host == view.Elected {
+		a.mem.peers.membersOnPrimary = len(slices.Compact(slices.Sorted(slices.Values(m.Marks))))
+	}
 	hasOnlyReplicas := true
 	for _, h := range a.list.uniqueHosts() {
 		w := a.monitors.hosts[h.Host]

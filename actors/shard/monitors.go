@@ -41,6 +41,8 @@ type watched struct {
 	// wasLost is set once the monitor has lost a connection unexpectedly. Those of other members may have ended with it.
 	wasLost   bool
 	lacksMark bool // see monitor.State
+	// shutdownAt is when the server last ended the monitor's connection by announcing its shutdown.
+	shutdownAt time.Time
 }
 
 // noteError takes the monitor's latest error, or nil.

@@ -15,6 +15,8 @@ type Reachability struct {
 	// LostPrimary is set if the primary is unknown or does not answer. It is not set while writes wait for a switchover, while a client's
 	// login might still find the primary (View.Candidates), or if all hosts have the role replica.
 	LostPrimary bool
+	// IsIsolated is set while writes are stopped because this member may be cut off together with an old primary.
+	IsIsolated bool
 	// Heard is when a lost primary last answered, if it is still elected.
 	Heard time.Time
 }
@@ -28,7 +30,7 @@ func (s *Shard) Reachability() Reachability {
 }
 
 func (a *decider) computeReachability(v *View, rows []election.HostRow) *Reachability {
-	r := &Reachability{HasStandby: len(v.Standbys) > 0}
+	r := &Reachability{HasStandby: len(v.Standbys) > 0, IsIsolated: a.mem.peers.isolated != ""}
 	elected := slices.IndexFunc(rows, func(h election.HostRow) bool { return string(h.Host) == v.Elected })
 	switch {
 	case a.mem.pause.active(), a.mem.notices.hold != "":

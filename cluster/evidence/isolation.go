@@ -2,7 +2,10 @@ package evidence
 
 import (
 	"fmt"
+	"slices"
 	"time"
+
+	"fencepost/internal/role"
 )
 
 // MembersHeard says how many members of the fleet this one hears, itself included, and how many it takes not to be alone; with Quorum 0
@@ -10,6 +13,8 @@ import (
 type MembersHeard struct {
 	Heard, Quorum int
 	TTL           time.Duration
+	// IsStrict is set for isolated = "fence", under which only a host's own answer shows that it was not promoted.
+	IsStrict bool
 }
 
 // Isolated says that the shard is to grant no new writes, and why; with "" it may again.
@@ -28,6 +33,9 @@ type isolation struct {
 	members MembersHeard
 	before  uint32 // the floor's timeline when the others were lost
 	why     string // of the last effect
+
+	isConfirmedByManager bool        // of Decided
+	notRunning           []role.Host // of Decided
 }
 
 func (j *Judge) hear(e MembersHeard) {
@@ -46,20 +54,51 @@ func (j *Judge) settleIsolation() {
 }
 
 // alone says why a member that hears too few others cannot know who the primary is; "" if it can: it sees for itself that no other server
-// was promoted, since all of them answer it, or it saw the primary being promoted after the others were lost.
+// was promoted, since all of them answer it, or it saw the primary being promoted after the others were lost. See
+// docs/dev/decisions/0133-a-cut-off-member-stops.md for the further exceptions of isolated = "auto".
 func (j *Judge) alone() string {
 	i := &j.isolation
 	if i.members.Heard >= i.members.Quorum {
 		return ""
 	}
-	if h := j.find(j.elected); h != nil && i.before != 0 && h.last.Timeline > i.before {
+	primary := j.find(j.elected)
+	if primary != nil && i.before != 0 && primary.last.Timeline > i.before {
 		return ""
 	}
 	for _, h := range j.hosts {
-		if h.addr != j.elected && !j.now.Before(h.last.Asked.Add(i.members.TTL)) {
-			return fmt.Sprintf("this member is in contact with too few other members, and %s does not answer: another server may have been promoted "+
-				"(isolated = fence)", h.name)
+		isSilent := h != primary && !j.now.Before(h.last.Asked.Add(i.members.TTL))
+		if isSilent && (i.members.IsStrict || j.mayHaveReplaced(h, primary)) {
+			return fmt.Sprintf("this member is in contact with too few other members, and %s does not answer: another server may have been promoted", h.name)
 		}
 	}
 	return ""
+}
+
+// mayHaveReplaced reports whether a silent host may have been promoted, while the primary still acknowledges commits. primary is nil if
+// none is elected.
+func (j *Judge) mayHaveReplaced(silent, primary *host) bool {
+	switch {
+	case slices.Contains(j.isolation.notRunning, silent.name):
+		return false
+	case primary == nil:
+		return true
+	case j.isolation.isConfirmedByManager, primary.hasSyncStandby:
+		return false
+	case primary.last.NoTimelines: // Aurora's storage accepts only one writer.
+		return false
+	}
+	// A host that fell silent before the primary was promoted is the old primary, or was lost together with it.
+	wasLeftBehind := silent.lastTimeline != 0 && silent.lastTimeline < primary.last.Timeline
+	return !wasLeftBehind
+}
+
+// recordForIsolation notes what a host's new answer means for mayHaveReplaced.
+func (j *Judge) recordForIsolation(h *host, o role.Observation) {
+	h.lastTimeline = o.Timeline
+	if o.Verdict == role.InRecovery { // A standby shows its timeline late, or not at all.
+		h.lastTimeline = j.floor.Timeline
+	}
+	if o.Source == role.Probe { // Only a probe lists the WAL senders.
+		h.hasSyncStandby = o.Quorum != nil && slices.ContainsFunc(o.Quorum.Senders, func(s role.WALSender) bool { return s.MayConfirm })
+	}
 }

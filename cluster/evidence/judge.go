@@ -39,6 +39,8 @@ type host struct {
 	doubted, probed time.Time
 	last            role.Observation // the last look at it that was answered with sense
 	told            role.Observation // what a peer saw of it, for which the elected host was put in doubt
+	lastTimeline    uint32           // the timeline that it wrote to or followed at the time of last; 0: not known
+	hasSyncStandby  bool             // its commits wait for a standby, and one is connected
 }
 
 // Step handles one event. The effects belong to the caller. Time never runs backwards.
@@ -117,6 +119,8 @@ func (j *Judge) decided(e Decided) {
 	j.floor, j.silence = e.Floor, e.Silence
 	j.ownSeat, j.standing = e.Seat, e.Standing
 	j.elected, _ = Address(e.Elected)
+	j.isolation.isConfirmedByManager = e.IsConfirmedByManager
+	j.isolation.notRunning = e.NotRunning
 }
 
 // takeOver adopts another member's generation for the shard. That it was ordered once, to others, is no reason
@@ -133,6 +137,7 @@ func (j *Judge) ownObserved(o role.Observation) {
 	a, _ := Address(o.Host)
 	if h := j.find(a); h != nil && o.Source != role.Gossip && o.Verdict != role.Unknown && o.Asked.After(h.last.Asked) {
 		h.last = o
+		j.recordForIsolation(h, o)
 	}
 }
 

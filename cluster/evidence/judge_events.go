@@ -31,6 +31,10 @@ type (
 		Silence  time.Duration                // the election ignores a seat of this age; 0: no limit
 		Seat     uint64                       // the tag of the elected host (see Seat); 0: nobody is elected
 		Standing role.ClusterChoiceConfidence // never role.YieldedToOtherCluster
+		// IsConfirmedByManager is set while a cluster manager keeps naming the elected host as the primary.
+		IsConfirmedByManager bool
+		// NotRunning are the hosts whose silence is explained, because no server runs there.
+		NotRunning []role.Host
 	}
 	// OwnObserved is an observation of the shard's own.
 	OwnObserved struct{ Observation role.Observation }

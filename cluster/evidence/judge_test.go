@@ -72,6 +72,8 @@ func parseEvent(t *testing.T, now time.Time, line string, seq uint64) Event {
 			case "asked":
 				d, _ := time.ParseDuration(v)
 				o.Asked = now.Add(d)
+			case "senders": // of a primary with synchronous replication
+				o.Quorum = &role.SyncQuorum{Needed: 1, Senders: slices.Repeat([]role.WALSender{{MayConfirm: true}}, int(number(t, v)))}
 			case "aurora":
 				o.NoTimelines, o.SystemID = true, 0
 			}
@@ -100,6 +102,10 @@ func parseEvent(t *testing.T, now time.Time, line string, seq uint64) Event {
 			e.Seat = number(t, seat)
 		}
 		e.Standing = standings[option(f, "standing")]
+		e.IsConfirmedByManager = slices.Contains(f, "confirmed")
+		if stopped := option(f, "stopped"); stopped != "" {
+			e.NotRunning = []role.Host{hostOf(stopped)}
+		}
 		return e
 	case "look":
 		return OwnObserved{observation(f[1:])}
@@ -134,7 +140,7 @@ func parseEvent(t *testing.T, now time.Time, line string, seq uint64) Event {
 		Decode(Append(Header(), now, r), now, func(r Record) { e.Record = r })
 		return e
 	case "heard": // so many members, of a quorum of two
-		return MembersHeard{int(number(t, f[1])), 2, 3 * time.Second}
+		return MembersHeard{int(number(t, f[1])), 2, 3 * time.Second, !slices.Contains(f, "auto")}
 	case "generation":
 		return GenerationKnown{number(t, f[1])}
 	case "order": // given at another member, so long ago

@@ -32,6 +32,8 @@ type RedirectDecision struct {
 	Detours []ShardRedirect
 	// Unready is true if one of the Writers in Detours also serves everything that this member serves.
 	Unready bool
+	// IsIsolated is true if this member writes to no primary because it may be cut off from its fleet. It cannot ask who serves more.
+	IsIsolated bool
 }
 
 // Decide returns the RedirectDecision of one member. The parameter own is that member's offer, and lost lists the shards whose primaries it

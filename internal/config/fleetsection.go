@@ -51,10 +51,11 @@ type Fleet struct {
 	// What a member does when it is isolated. A member is isolated if it is in contact with no other member, or with fewer than
 	// half of the members that have not left.
 	// If it cannot reach one of a shard's standbys either, it cannot tell whether that standby was promoted.
-	// With "serve", the member continues as usual. With "fence", it starts no new writes on that shard. The drawback of "fence"
-	// is that writes to a healthy primary can stop. For example, if two of three members and a standby fail together, the
-	// remaining member stops writing. With a fleet_size of 1, "fence" has no effect until the member has met another.
-	Isolated Isolation `key:"isolated" default:"serve" reload:"yes" compare:"data"`
+	// With "auto", it then stops its writes to that shard if the fleet has at least three members. Members that were never seen do
+	// not count. It goes on writing while a cluster manager confirms the primary, while a synchronous standby streams from the
+	// primary, or if it saw the standby shut down. With "fence", it stops without these exceptions, also in a fleet of two.
+	// With "serve", it continues as usual, and what it writes to an old primary is lost.
+	Isolated Isolation `key:"isolated" default:"auto" reload:"yes" compare:"data"`
 	// Maximum number of connections from the whole fleet to one database on one host. Each member may open
 	// fleet_max_db_connections / fleet_size of them, but at least one. A lower max_db_connections still applies. 0 is no limit.
 	MaxDBConnections int `key:"fleet_max_db_connections" default:"0" min:"0" max:"1000000" unit:"connections" reload:"yes" compare:"behaviour"`

@@ -154,6 +154,7 @@ type Isolation string
 
 // What it does.
 const (
+	IsolatedAuto  Isolation = "auto"  // like "fence", but only where writes are likely to be lost
 	IsolatedServe Isolation = "serve" // it goes by its own evidence
 	IsolatedFence Isolation = "fence" // it grants no new writes
 )
@@ -213,7 +214,7 @@ func (Pin) words() []string            { return []string{"allow", "refuse"} }
 func (FailoverPolicy) words() []string { return []string{"hold", "refuse"} }
 func (TwoWriters) words() []string     { return []string{"sitting", "refuse"} }
 func (Promotion) words() []string      { return []string{"follow", "hold"} }
-func (Isolation) words() []string      { return []string{"serve", "fence"} }
+func (Isolation) words() []string      { return []string{"auto", "serve", "fence"} }
 func (Balance) words() []string        { return []string{"least_waiting", "round_robin", "random"} }
 
 // HostOrder says which of several hosts with the role any gets the next connection.

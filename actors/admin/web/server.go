@@ -231,6 +231,10 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 		plain(w, http.StatusServiceUnavailable, "draining\n")
 		return
 	}
+	if s.ops.Readiness().IsIsolated {
+		plain(w, http.StatusServiceUnavailable, "cut off from its fleet\n")
+		return
+	}
 	if s.ops.Readiness().Unready {
 		// This route needs no password, so it names neither the shard nor the member.
 		plain(w, http.StatusServiceUnavailable, "lost a primary that another member still uses\n")

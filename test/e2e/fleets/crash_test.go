@@ -33,6 +33,9 @@ const (
 	dismissal = "fleet: member dismissed"
 )
 
+// servesWhenIsolated is for the tests in which a member that is cut off must go on writing.
+var servesWhenIsolated = []string{`isolated = "serve"`}
+
 func startInNamespaces(t *testing.T, c fleet.Config) *planned {
 	if _, _, err := network.Choose(network.OfNamespaces); errors.Is(err, network.ErrNotPermitted) {
 		t.Skip(err)
@@ -140,7 +143,7 @@ func TestCutOffMemberIsNeverWrittenOff(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p := startInNamespaces(t, fleet.Config{})
+			p := startInNamespaces(t, fleet.Config{Fleet: servesWhenIsolated})
 			cut := p.Members[2]
 			w := p.writersAt(cut, "transaction")
 			p.isolate(cut)
@@ -157,7 +160,7 @@ func TestCutOffMemberIsNeverWrittenOff(t *testing.T) {
 // the servers' keepalives would end them.
 func TestMemberBesideTheOldPrimaryIsNotWrittenOff(t *testing.T) {
 	t.Parallel()
-	p := startInNamespaces(t, fleet.Config{})
+	p := startInNamespaces(t, fleet.Config{Fleet: servesWhenIsolated})
 	old, next, cut := p.Servers[0], p.Servers[1], p.Members[2]
 	w := p.writersAt(cut, "transaction")
 	p.isolate(cut)
