@@ -13,11 +13,10 @@ type WriteVerdict uint8
 const (
 	// MayWrite is the verdict on every text that is not known to be a read.
 	MayWrite WriteVerdict = iota
-	// ProbablyReadOnly is for a text that shows no write, but could hide one. Either it names a relation while no current catalog is known,
-	// so a view or a policy may call a function that writes. Or it runs a user-defined STABLE or IMMUTABLE function, which may have been
-	// replaced since the catalog was fetched.
+	// ProbablyReadOnly is for a text that shows no write, but could hide one. It names a relation or runs a user-defined function, and DDL
+	// may have made either of them write since the catalog was fetched.
 	ProbablyReadOnly
-	// ReadOnly is for a text that shows no write and runs no user-defined code. The text may still lock rows and take advisory locks.
+	// ReadOnly is for a text that shows no write, names no relation and runs no user-defined code. It may still take advisory locks.
 	ReadOnly
 )
 
@@ -68,11 +67,7 @@ func (c *Catalog) writeVerdictOfQueries(sql []byte, current bool) WriteVerdict {
 		return MayWrite
 	case !current && slices.ContainsFunc(found.names, callsUserFunction):
 		return MayWrite
-	case effects&CallsUserFunction != 0:
-		return ProbablyReadOnly
-	case current:
-		return ReadOnly
-	case slices.ContainsFunc(found.names, namesRelation):
+	case effects&CallsUserFunction != 0, slices.ContainsFunc(found.names, callsUserFunction), slices.ContainsFunc(found.names, namesRelation):
 		return ProbablyReadOnly
 	}
 	return ReadOnly

@@ -63,14 +63,14 @@ func checkAccess(s *server) {
 		CREATE VIEW writing AS SELECT hides()`)
 	c := s.look(nil)
 	for sql, want := range map[string]WriteVerdict{
-		"TABLE t":         ReadOnly,
+		"TABLE t":         ProbablyReadOnly,
 		"SELECT reads()":  ProbablyReadOnly,
 		"TABLE reading":   ProbablyReadOnly,
 		"SELECT writes()": MayWrite,
 		"SELECT hides()":  MayWrite,
 		"TABLE writing":   MayWrite,
 
-		"SELECT extension_reads()":  ReadOnly,
+		"SELECT extension_reads()":  ProbablyReadOnly,
 		"SELECT extension_writes()": MayWrite,
 	} {
 		if got := accessOf(c, sql); got != want {

@@ -438,6 +438,24 @@ func TestCommitWithoutRoomToAsk(t *testing.T) {
 	}
 }
 
+// A migration on a direct connection has made a view write, which Fencepost's catalog does not show yet.
+func TestSelectThatWritesWithoutRoomToAsk(t *testing.T) {
+	t.Parallel()
+	l := newCutOffLab(t, "default_pool_size = 1", CatalogStaysKnown)
+	l.SQL("SET synchronous_commit = local", "CREATE VIEW v AS SELECT 1 AS n", "GRANT ALL ON v TO PUBLIC")
+	c := MustLogin(t, l.Transaction())
+	c.Asks(t, "TABLE v", "1")
+	l.KnowsCatalog(c)
+	l.SQL("SET synchronous_commit = local", "CREATE FUNCTION writes() RETURNS int LANGUAGE sql AS 'INSERT INTO said VALUES (1) RETURNING n'",
+		"CREATE OR REPLACE VIEW v AS SELECT writes() AS n", "ALTER DATABASE "+l.DB+" CONNECTION LIMIT 1")
+	Must(t, c.Send(Query("TABLE v")))
+	l.Eventually(1, "wait_event = 'SyncRep'")
+	l.Set(`query_timeout = "100ms"`)
+	_, err := c.First("")
+	Must(t, err)
+	goOnWaiting(l, 1)
+}
+
 // The time of a request begins with what runs, not with a Parse whose answer the server has kept.
 func TestQueryTimeoutBehindAnEarlyParse(t *testing.T) {
 	t.Parallel()
