@@ -131,7 +131,7 @@ func (a *decider) finish(now time.Time) {
 		a.logTransition(now, zerolog.WarnLevel, "promotion undone", old, "the promoted server is its standby again, so Fencepost runs FORGET")
 		a.forget(now, &Forget{})
 	}
-	a.endPause(now, a.mem.pause.over(now, a.election.View()))
+	a.endPause(now, a.mem.pause.over(now, a.electedServer()))
 	a.rest.recordLocalActivity(now, a.cfg.Shard, &a.monitors)
 	a.feedJudge(now)
 	a.sources.finish()

@@ -94,7 +94,7 @@ func (a *decider) primaryLogin() monitor.Config {
 }
 
 func (a *decider) pauseWrites(now time.Time, m *PauseWrites) {
-	v := a.election.View()
+	v := a.electedServer()
 	if o := a.election.Last(v.Elected); o.Verdict.OutOfRecovery() {
 		v.Evidence = o // the server may have restarted since its election
 	}

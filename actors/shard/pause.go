@@ -33,8 +33,18 @@ type pastPause struct {
 // maxPastPauses is how many are known by their IDs.
 const maxPastPauses = 100
 
+// electedServer is the election's view, with a way to recognize its primary under another address.
+type electedServer struct {
+	election.View
+	isAt func(address role.Host) bool
+}
+
+func (a *decider) electedServer() electedServer {
+	return electedServer{a.election.View(), a.election.LeadsToPrimary}
+}
+
 // request begins a pause of writes to the elected host, or prolongs the one with the same ID.
-func (p *pause) request(now time.Time, m *PauseWrites, v election.View) (answer PauseState, began bool) {
+func (p *pause) request(now time.Time, m *PauseWrites, v electedServer) (answer PauseState, began bool) {
 	elected := p.primary(v)
 	answer.Elected = string(elected)
 	from := cmp.Or(role.Host(m.From), elected)
@@ -45,12 +55,12 @@ func (p *pause) request(now time.Time, m *PauseWrites, v election.View) (answer 
 	case p.id == m.ID && p.ended:
 	case p.id == m.ID:
 		p.until = now.Add(m.For)
-		if p.of.Host == "" && v.Elected == p.from { // The pause has begun before the election.
+		if p.of.Host == "" && elected == p.from { // The pause has begun before the election.
 			p.of = v.Evidence
 		}
 	case p.active():
 		answer.Err = errors.New("another switchover of the shard is under way")
-	case elected != "" && elected != from: // The switchover is over. To pause the new primary would begin another one.
+	case elected != "" && elected != from && !v.isAt(from): // The switchover is over. To pause the new primary would begin another one.
 		answer.From = m.From
 	case from == "":
 		answer.Err = ErrNoPrimaryToPause
@@ -73,16 +83,19 @@ func (p *pause) request(now time.Time, m *PauseWrites, v election.View) (answer 
 // active reports whether writes wait for a switchover.
 func (p *pause) active() bool { return p.id != "" && !p.ended }
 
-// primary is the elected host. The paused server stays p.from under any of its addresses: the operator is about to demote it.
-func (p *pause) primary(v election.View) role.Host {
-	if p.active() && v.Evidence.SameServer(p.of) {
+// primary is the elected host. The paused server stays p.from under any of its addresses: the operator is about to demote it. A
+// member that joins during the switchover, or sees the server restart, knows it only by the address p.from. That address may be a virtual
+// one that moves to the successor, so it does not count on a later timeline.
+func (p *pause) primary(v electedServer) role.Host {
+	isOnPausedTimeline := p.of.Host == "" || v.Evidence.Timeline == p.of.Timeline
+	if p.active() && (v.Evidence.SameServer(p.of) || isOnPausedTimeline && v.isAt(p.from)) {
 		return p.from
 	}
 	return v.Elected
 }
 
 // over says why an active pause ends now; "" if it does not.
-func (p *pause) over(now time.Time, v election.View) string {
+func (p *pause) over(now time.Time, v electedServer) string {
 	switch elected := p.primary(v); {
 	case !p.active():
 	case elected != "" && elected != p.from:

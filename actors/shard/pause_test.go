@@ -123,3 +123,28 @@ func TestStoryOfAPauseIsPlanned(t *testing.T) {
 		}
 	})
 }
+
+// A shard that starts during a switchover may elect the paused server at another address than the others have.
+func TestPauseKnowsASecondAddressFromTheStart(t *testing.T) {
+	for _, isOrderedFirst := range []bool{true, false} {
+		inPlace(t, settings(hostA, hostB, hostC), func(p *place) {
+			as := func(host string, timeline uint32, started int64) role.Observation {
+				o := primary(host, timeline)
+				o.Started = time.Unix(started, 0)
+				return o
+			}
+			order := &shard.PauseWrites{ID: "s", From: hostC, For: time.Minute}
+			if isOrderedFirst {
+				p.send(order)
+			}
+			p.run(2*time.Second, func() { p.probed(as(hostA, 1, 100), standby(hostB), as(hostC, 1, 100)) })
+			p.send(order)
+			p.wantElected("")
+
+			p.crashed(hostA)
+			p.crashed(hostC)
+			p.run(2*time.Second, func() { p.probed(as(hostB, 2, 200), as(hostC, 2, 200)) }) // hostC has moved to the successor.
+			p.wantElected(hostB)
+		})
+	}
+}

@@ -42,3 +42,15 @@ func (r *stickyAddress) choose(m *Machine, addresses []*host) *host {
 	}
 	return addresses[0]
 }
+
+// LeadsToPrimary reports whether an address leads to the elected server, by this member's last answer there or by another member's.
+func (m *Machine) LeadsToPrimary(address role.Host) bool {
+	if m.elected == nil {
+		return false
+	}
+	primary := m.elected.rec.Evidence()
+	if h := m.findHost(address); h != nil && h.lastIdentified.SameServer(primary) {
+		return true
+	}
+	return m.seats.fleet.Host == address && m.isFleetPrimary(primary)
+}
