@@ -5,7 +5,8 @@
 // It tells its shard what it saw (Observed), that an answer is late (Late), that the connection is gone (Lost), and how an
 // attempt to connect failed (Refused, Failed); State says how the host can be reached whenever that changes. It decides
 // nothing about the host. A ping (pingtodetectpromotion.go) that finds a standby unchanged is not reported. Between probes it listens, so that the end of the connection is heard at once. A server that takes no new
-// connections any more (shutdowncheck.go) loses the monitor's, too.
+// connections any more (shutdowncheck.go) loses the monitor's, too. So does a primary whose address has moved to another server
+// (addresscheck.go).
 //
 //	resting      --the time has come, ProbeNow--> dialing   after a back-off; right after most losses there is none
 //	dialing      --logged in------------------->  asking    the first probe follows at once

@@ -30,8 +30,9 @@ var errSilent = errors.New("no answer in time")
 // errOutrun is why a monitor gives up its connection although nothing is wrong with it.
 var errOutrun = errors.New("closed to check which server the address leads to")
 
-// errShutdown and errAdmitted are other reasons for that.
+// These are other reasons for that.
 var (
+	errMoved    = errors.New("closed because a new connection to the address leads to another server")
 	errShutdown = errors.New("closed because the server takes no new connections: it may be waiting to shut down")
 	errAdmitted = errors.New("closed because the monitor's own login works again")
 )

@@ -109,7 +109,7 @@ func (c Config) withDatabaseFirst(database string) Config {
 // tryPoolLogins connects with a pool's login after the monitor's own login has failed. If that succeeds, it adds the borrowed user and
 // database to the text of ownLoginFailure.
 func (a *connectAttempt) tryPoolLogins(cfg Config) {
-	cfg.isBorrowed = true
+	cfg.isOptional = true
 	for _, o := range cfg.Borrow.fallbacksFor(&cfg) {
 		cfg.User = o.User
 		cfg.Database = o.Database

@@ -78,9 +78,9 @@ func authenticate(life context.Context, cfg *Config, lateness *slowLoginReporter
 	var l *link
 	var f *failure
 	as := sideconn.LoginConfig{Address: string(cfg.Host), Server: auth.Server{Host: cmp.Or(cfg.ServerName, host), Port: port},
-		User: cfg.User, Database: cfg.Database, Params: map[string]string{"application_name": "fencepost monitor"}, CredentialSource: cfg.Source, TLS: cfg.TLS,
-		Refusals: cfg.Refusals, Purpose: auth.ForMonitor}
-	if cfg.isBorrowed {
+		User: cfg.User, Database: cfg.Database, CredentialSource: cfg.Source, TLS: cfg.TLS, Refusals: cfg.Refusals, Purpose: auth.ForMonitor,
+		Params: map[string]string{"application_name": cmp.Or(cfg.application, "fencepost monitor")}}
+	if cfg.isOptional {
 		as.Purpose = auth.OptionalLogin
 	}
 	err = as.TryPasswordsAndTLSModes(ctx, func(pc *pgconn.Config, mode tlsconf.Mode) error {
@@ -155,6 +155,12 @@ func (c *heardConn) Read(b []byte) (int, error) {
 		c.heard.Store(true)
 	}
 	return n, err
+}
+
+// terminate tells the server that the session ends, so that it does not count the session as abandoned.
+func (l *link) terminate() {
+	l.fe.Send(&pgproto3.Terminate{})
+	_ = l.fe.Flush() // The connection is closed next in any case.
 }
 
 // close ends the link.

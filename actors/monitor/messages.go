@@ -106,6 +106,8 @@ type (
 	// Watch gives the names to follow, "host:port" each, instead of those before. What is known of the ones that stay is
 	// kept, and not reported again.
 	Watch struct{ Names []string }
+	// Hurry gives the names that are looked up every second, instead of those before. Each is also looked up now, as by Refresh.
+	Hurry struct{ Names []string }
 	// Refresh asks for a look at a name now, or right behind the one under way, but not sooner than 200 ms after the last.
 	// Monitors send it with every attempt to connect. A name that is not watched is ignored. Only a change is answered.
 	Refresh struct{ Name string }
@@ -147,6 +149,11 @@ type (
 		by  *worker
 		why error
 	}
+	// addressMoved has the answer of another server than the monitor's, to which a new connection has led.
+	addressMoved struct {
+		by    *worker
+		other *Observed
+	}
 	// probed: the answer to a probe; with senseless the connection goes on too.
 	probed struct {
 		by        *worker
@@ -182,16 +189,17 @@ type (
 )
 
 // IgnoreDeadLetterLogging: what arrives while the actor ends is not wanted any more.
-func (*Marks) IgnoreDeadLetterLogging()   {}
-func (tick) IgnoreDeadLetterLogging()     {}
-func (dialed) IgnoreDeadLetterLogging()   {}
-func (letGo) IgnoreDeadLetterLogging()    {}
-func (probed) IgnoreDeadLetterLogging()   {}
-func (pinged) IgnoreDeadLetterLogging()   {}
-func (dropped) IgnoreDeadLetterLogging()  {}
-func (lookDue) IgnoreDeadLetterLogging()  {}
-func (lookLate) IgnoreDeadLetterLogging() {}
-func (looked) IgnoreDeadLetterLogging()   {}
+func (*Marks) IgnoreDeadLetterLogging()       {}
+func (tick) IgnoreDeadLetterLogging()         {}
+func (addressMoved) IgnoreDeadLetterLogging() {}
+func (dialed) IgnoreDeadLetterLogging()       {}
+func (letGo) IgnoreDeadLetterLogging()        {}
+func (probed) IgnoreDeadLetterLogging()       {}
+func (pinged) IgnoreDeadLetterLogging()       {}
+func (dropped) IgnoreDeadLetterLogging()      {}
+func (lookDue) IgnoreDeadLetterLogging()      {}
+func (lookLate) IgnoreDeadLetterLogging()     {}
+func (looked) IgnoreDeadLetterLogging()       {}
 
 // Kind is how a host is reached or not.
 type Kind uint8

@@ -54,11 +54,12 @@ type Config struct {
 	Connect    time.Duration // an attempt before it is late, if it is not connected: 3 s
 	Login      time.Duration // the same if it is not logged in: 10 s; after a rejection at most Unanswered + Late
 	Limit      time.Duration // a login before it is given up (server_connect_timeout); at least Login
-	Knock      time.Duration // between looks whether the server still takes connections: 5 s
+	Knock      time.Duration // the longest pause between checks of where a new connection leads, if anywhere: 5 s
 
 	Log zerolog.Logger
 
-	isBorrowed bool // the login is a pool's
+	isOptional  bool   // the login is a pool's, or only checks the address: see auth.OptionalLogin
+	application string // application_name, if it is not the monitor's own
 }
 
 // DefaultUnanswered is the default of Config.Unanswered.
@@ -143,6 +144,11 @@ func (m *monitor) Receive(ctx actor.Context) {
 	case letGo:
 		if msg.by == m.worker {
 			m.execute(ctx, now, m.machine.reconnect(now, now, msg.why))
+		}
+	case addressMoved:
+		if msg.by == m.worker { // The shard learns of the other server at once, because the next login may be slow or fail.
+			m.execute(ctx, now, []effect{msg.other})
+			m.execute(ctx, now, m.machine.reconnect(now, now, errMoved))
 		}
 	case dropped:
 		if msg.by == m.worker {

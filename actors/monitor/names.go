@@ -73,6 +73,7 @@ type NamesConfig struct {
 	Log zerolog.Logger
 
 	watched []string // by the last Watch, for a restart of the actor
+	hurried []string // by the last Hurry
 }
 
 // NamesProps spawns the actor that follows the addresses of a shard's host names; one actor per Props. It begins with
@@ -92,6 +93,9 @@ func NamesProps(c NamesConfig) *actor.Props {
 
 // lookGap is the least time between two looks at a name when Refresh comes often.
 const lookGap = 200 * time.Millisecond
+
+// hurriedEvery replaces NamesConfig.Every for the names of a Hurry.
+const hurriedEvery = time.Second
 
 // names is the actor.
 type names struct {
@@ -130,6 +134,8 @@ func (a *names) Receive(ctx actor.Context) {
 	case *Watch:
 		a.cfg.watched = slices.Clone(msg.Names)
 		a.watch(ctx, a.cfg.watched)
+	case *Hurry:
+		a.hurry(ctx, msg.Names)
 	case *Refresh:
 		if n := a.known[msg.Name]; n != nil {
 			a.refresh(ctx, n)
@@ -167,6 +173,15 @@ func (a *names) watch(ctx actor.Context, texts []string) {
 			n := &name{text: text}
 			a.known[text] = n
 			a.lookAt(ctx, n)
+		}
+	}
+}
+
+func (a *names) hurry(ctx actor.Context, texts []string) {
+	a.cfg.hurried = texts
+	for _, text := range texts {
+		if n := a.known[text]; n != nil {
+			a.refresh(ctx, n)
 		}
 	}
 }
@@ -274,6 +289,8 @@ func (a *names) looked(ctx actor.Context, n *name, l looked) {
 		a.lookSoon(ctx, n)
 	case n.failing:
 		a.lookIn(ctx, n, a.cfg.Retry)
+	case slices.Contains(a.cfg.hurried, n.text):
+		a.lookIn(ctx, n, min(hurriedEvery, a.cfg.Every))
 	default:
 		a.lookIn(ctx, n, a.cfg.Every)
 	}

@@ -1,10 +1,12 @@
 package monitor
 
 import (
+	"cmp"
 	"context"
 	"time"
 
 	"fencepost/internal/auth"
+	"fencepost/internal/role"
 )
 
 // idleShutdownCheckDivisor thins out the shutdown checks while no pool has a server connection open (Mode.Unused): only one in this many is
@@ -15,28 +17,48 @@ const idleShutdownCheckDivisor = 6
 // check sends no password, and PAM would count it as a failed login of the real account.
 const nonexistentUser = "fencepost_probe"
 
-// watchForShutdown periodically opens a new connection, and reports when the server refuses it with 57P03. That is needed because a smart
-// shutdown does not notify open sessions, but waits for them, including the monitor's. Like pg_isready, the check sends no password: the
-// refusal comes before the server asks for one. watchForShutdown ends with ctx at the latest. phase is any number that differs between
-// monitors, so that they do not all skip the same checks.
-func (w *worker) watchForShutdown(ctx context.Context, cfg Config, phase uint32) {
-	for n := phase; ; n++ {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(cfg.Knock):
+// watchNewConnections periodically opens a new connection, and has the monitor's own connection given up if the new one is refused with
+// 57P03, or leads to another server than a primary's (addresscheck.go). A smart shutdown does not notify open sessions, but waits for them,
+// including the monitor's. watchNewConnections ends with ctx at the latest. phase is any number that differs between monitors, so that they
+// do not all skip the same checks.
+func (w *worker) watchNewConnections(ctx context.Context, cfg Config, checks *addressChecks, phase uint32) {
+	var rejectedAt time.Time
+	for n := phase; checks.await(ctx, cfg.Knock); n++ {
+		// A server that is full, or refuses the login, logs each attempt. So it gets them only at the longest pause.
+		if time.Since(rejectedAt) < cfg.Knock {
+			continue
 		}
 		if w.unused.Load() && n%idleShutdownCheckDivisor != 0 {
 			continue
 		}
-		if cfg.Refusals.SawCleartextPrompt(cfg.User, cfg.Database) {
-			cfg.User = nonexistentUser
-		}
-		if f := checkAcceptsConnections(ctx, cfg, new(slowLoginReporter)); f != nil && f.kind == Starting {
+		other, f := tryNewConnection(ctx, cfg, checks.primary())
+		switch {
+		case other != nil:
+			w.report(addressMoved{w, other})
+			return
+		case f == nil:
+		case f.kind == Starting:
 			w.report(letGo{w, errShutdown})
 			return
+		case f.kind == Rejected:
+			rejectedAt = time.Now()
 		}
 	}
+}
+
+// tryNewConnection calls checkAddress if primary, the last answer of a server out of recovery, is not nil. Otherwise it sends no password,
+// like pg_isready: the refusal of a server that shuts down comes before it asks for one.
+func tryNewConnection(ctx context.Context, cfg Config, primary *role.Identity) (other *Observed, f *failure) {
+	if primary != nil {
+		other, f = checkAddress(ctx, cfg, primary)
+		if f == nil || !f.isFromMemory && f.kind != Local { // Otherwise the attempt may not have reached the server.
+			return other, f
+		}
+	}
+	if cfg.Refusals.SawCleartextPrompt(cfg.User, cfg.Database) {
+		cfg.User = nonexistentUser
+	}
+	return nil, cmp.Or(checkAcceptsConnections(ctx, cfg, new(slowLoginReporter)), f)
 }
 
 // checkAcceptsConnections returns nil if the server takes connections, whether or not it admits the user.

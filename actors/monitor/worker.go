@@ -31,6 +31,8 @@ type worker struct {
 	database string             // in which the monitor's own login succeeded last
 	overdue  *connectAttempt    // was reported as late, and goes on; nil: none
 	endLink  context.CancelFunc // also ends the goroutines that run beside the link, knock and retryOwnLogin
+
+	addressChecks *addressChecks // belongs to the link
 }
 
 // job is an order to the worker.
@@ -96,6 +98,9 @@ func (w *worker) do(j job) any {
 	}
 	if w.link.query != lastQuery {
 		w.logRevoked()
+	}
+	if senseless == nil {
+		w.addressChecks.record(time.Now(), id)
 	}
 	return probed{w, id, senseless}
 }
@@ -169,7 +174,9 @@ func (w *worker) conclude(a *connectAttempt) dialed {
 	w.link = a.link
 	w.endLink = a.cancel
 	w.database = cmp.Or(a.ownLoginDatabase, w.database)
-	guard.Go(w.fail, func() { w.watchForShutdown(a.ctx, a.loginConfig, a.link.pid) })
+	checks := &addressChecks{pauseShrank: make(chan struct{}, 1)}
+	w.addressChecks = checks
+	guard.Go(w.fail, func() { w.watchNewConnections(a.ctx, a.loginConfig, checks, a.link.pid) })
 	if a.ownLoginFailure != nil {
 		guard.Go(w.fail, func() { w.retryOwnLogin(a.ctx) })
 	}

@@ -43,6 +43,8 @@ type watched struct {
 	lacksMark bool // see monitor.State
 	// shutdownAt is when the server last ended the monitor's connection by announcing its shutdown.
 	shutdownAt time.Time
+	// primarySenders is the number of WAL senders in the host's last answer, or 0 if it was in recovery.
+	primarySenders int
 }
 
 // noteError takes the monitor's latest error, or nil.
@@ -99,6 +101,8 @@ type monitors struct {
 	order hostList
 	names *actor.PID // nil: no host has a name
 	mode  monitor.Mode
+
+	hurried []string // the names in the last monitor.Hurry
 }
 
 // probe asks the host's monitor for a probe now.

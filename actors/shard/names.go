@@ -206,10 +206,35 @@ func (a *decider) watchNames() {
 	names := a.mem.addresses.names(a.mem.hosts())
 	w := &a.monitors
 	if w.names == nil && len(names) > 0 {
+		w.hurried = nil
 		w.names = a.ctx.SpawnPrefix(monitor.NamesProps(monitor.NamesConfig{Resolver: a.cfg.Resolver, Log: a.log}), "names-")
 	}
 	if w.names != nil {
 		a.ctx.Send(w.names, &monitor.Watch{Names: names})
+	}
+}
+
+// hurryNamesFor is how long after the shard's last use the primary's names are still looked up every second. It is long enough to cover the
+// next write of an application that writes seldom.
+const hurryNamesFor = time.Minute
+
+// hurryPrimaryNames has the names of the primary looked up every second while the shard is in use. Each write that goes to the old address
+// of a name may be lost. Without a primary, the names of the last one stay, because they may be on their way to its successor.
+func (a *decider) hurryPrimaryNames(now time.Time) {
+	w, elected := &a.monitors, a.election.View().Elected
+	isInUse := now.Sub(a.rest.lastUsedAt) < hurryNamesFor
+	if w.names == nil || isInUse && elected == "" {
+		return
+	}
+	var names []string
+	for _, h := range a.list {
+		if isInUse && h.Host == elected {
+			names = append(names, h.Name)
+		}
+	}
+	if !slices.Equal(names, w.hurried) {
+		w.hurried = names
+		a.ctx.Send(w.names, &monitor.Hurry{Names: names})
 	}
 }
 

@@ -22,6 +22,8 @@ func (a *decider) updateProbeIntervals(now time.Time) {
 	a.rest.updateRestingStandbys(a.ctx, now, calm, &a.monitors, a.list)
 	a.stale = a.stale || a.rest.isResting != a.cfg.Shard.View().Resting
 
+	a.hurryPrimaryNames(now)
+
 	mode.Together = a.rest.mayProbeSlowly
 	mode.Unused = a.rest.mayProbeSlowly && len(a.conns) == 0
 	a.monitors.mode = mode
@@ -34,7 +36,7 @@ func (a *decider) updateProbeIntervals(now time.Time) {
 			own.Interval = min(own.Interval, monitor.StandbyInterval)
 			own.Together = false
 			own.Pings = calm && mode.Interval > monitor.PositionInterval
-		case measuresLag:
+		case measuresLag, !a.rest.mayProbeSlowly && a.monitors.hasUnlistedStandby(w):
 			own.Interval = min(own.Interval, monitor.PositionInterval)
 		}
 		if w.pid != nil && own != w.mode {
@@ -51,6 +53,18 @@ func (m *monitors) standbyKinds() (hasStandby, hasDetached bool) {
 		hasDetached = hasDetached || w.detached
 	}
 	return hasStandby, hasDetached
+}
+
+// hasUnlistedStandby reports whether a primary has more WAL senders than the shard has standbys. The loss of a sender is then the only sign
+// of a promotion, after which the primary's address may move.
+func (m *monitors) hasUnlistedStandby(primary *watched) bool {
+	senders := primary.primarySenders
+	for _, w := range m.hosts {
+		if w.standby {
+			senders--
+		}
+	}
+	return senders > 0
 }
 
 // hasTightLagLimit reports whether a standby could exceed a configured lag limit by more than a tenth between two probes at

@@ -72,7 +72,8 @@ func (l *lab) countLogins() (count logins) {
 		log := n.Log()
 		catalog := strings.Count(log, "application_name=fencepost catalog")
 		count.catalog += catalog
-		count.other += strings.Count(log, "connection authorized: user="+appUser) - catalog
+		addressChecks := strings.Count(log, "application_name=fencepost address check") // They follow the clock, and open no pool's connection.
+		count.other += strings.Count(log, "connection authorized: user="+appUser) - catalog - addressChecks
 		count.other += strings.Count(log, "password authentication failed")
 	}
 	return count

@@ -47,6 +47,12 @@ log_format = json
 // process has a home directory of its own.
 func (way WayIn) Start(t *testing.T, hosts ...string) *Pooler {
 	t.Helper()
+	return way.StartIn(t, nil, hosts...)
+}
+
+// StartIn is like Start, but the process resolves the names of a zone, unless that is nil.
+func (way WayIn) StartIn(t *testing.T, zone *Zone, hosts ...string) *Pooler {
+	t.Helper()
 	dir, port := t.TempDir(), TwoFreePorts(t)
 	own := product.Section{"listen_port": port, "admin_http": fmt.Sprint("127.0.0.1:", port+1)}
 	c := product.Config{Name: string(way), Program: try.Get(Program()), Dir: dir, MayFallBack: true,
@@ -69,6 +75,9 @@ func (way WayIn) Start(t *testing.T, hosts ...string) *Pooler {
 		own["admin_http"] = ""
 		c.Args = []string{"pgbouncer"}
 		c.File = writeSmallestINI(t, dir, port, hosts)
+	}
+	if zone != nil {
+		c.Run = zone.around(c.Run)
 	}
 	f, err := product.Start(t.Context(), c)
 	Must(t, err)

@@ -44,14 +44,27 @@ func (z *Zone) run(argv ...string) []string {
 	return append([]string{"unshare", "--map-root-user", "--mount", "sh", "-c", script, z.dir}, argv...)
 }
 
+// around returns a function that runs the command of another one in the zone. command may be nil.
+func (z *Zone) around(command func(argv ...string) []string) func(argv ...string) []string {
+	if command == nil {
+		return z.run
+	}
+	return func(argv ...string) []string { return z.run(command(argv...)...) }
+}
+
 // Lead has a name lead to a server.
 func (z *Zone) Lead(name string, n *pgcluster.Node) {
+	z.Names[name] = z.IP(n)
+	z.Write()
+}
+
+// IP returns the address at which a server answers on the zone's port.
+func (z *Zone) IP(n *pgcluster.Node) string {
 	if z.ips[n] == "" {
 		z.ips[n] = fmt.Sprintf("127.0.1.%d", len(z.ips)+1)
 		z.t.Cleanup(relay.At(z.Addr(z.ips[n]), n.Addr()).Close)
 	}
-	z.Names[name] = z.ips[n]
-	z.Write()
+	return z.ips[n]
 }
 
 // Addr is a host with the zone's port.

@@ -69,6 +69,7 @@ type durableHostState struct {
 
 	promotionhold.HostHistory
 	sharedNameWithPrimary bool // one name has resolved to this host and to the primary at the same time
+	ledToPrimary          bool // the address led to the primary when there last was one
 }
 
 // lastPromotion returns the last observation of the host on its highest timeline in the cluster with the system identifier id. The

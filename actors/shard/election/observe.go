@@ -187,6 +187,7 @@ func (m *Machine) Next() time.Time {
 		add(m.standing.listenUntil)
 	}
 	add(m.route.waitUntil)
+	add(m.lineage.move.settlesAt)
 	m.sources.next(add)
 	m.addHoldDeadlines(add)
 	if m.seats.fleet.Host != "" {

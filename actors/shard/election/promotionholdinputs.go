@@ -66,7 +66,7 @@ func (m *Machine) holdServer(h *host) *promotionhold.Server {
 		HighestTimeline:       m.highestTimelineOf(h),
 		RoleAllowsPrimary:     h.canRaiseFloor(),
 		IsBanned:              m.findBan(serverIDOf(writable)) != nil,
-		IsNamedByManagerOrDNS: m.sources.names(h) || m.primaryNameMovedTo(h),
+		IsNamedByManagerOrDNS: m.sources.names(h) || m.primaryNameMovedTo(h) || m.primaryAddressMovedTo(h),
 		HasStoppedWriting:     hasStopped,
 		IsResponsive:          !hasStopped && !h.unansweredAt.After(writable.Answered),
 		AnswerDeadline:        heard.Add(m.cfg.UnhealthyAfter),

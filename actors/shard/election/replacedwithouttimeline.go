@@ -38,7 +38,13 @@ type rivalPromotion struct {
 // whyReplaced says why a host may not be the primary although timelines do not exclude it: another server has replaced it, or it is an
 // unrelated clone. It returns "" if neither applies.
 func whyReplaced(m *Machine, h *host) string {
+	if why := m.whyNameMustSettle(h); why != "" {
+		return why
+	}
 	for _, left := range h.formerNames {
+		if m.now.Before(left.at.Add(dnsMoveSettleTime)) {
+			continue
+		}
 		if heir := m.hosts.writerThatTookName(m.now, m.cfg.TTL, h, left); heir != nil {
 			return fmt.Sprintf("the name %s no longer resolves to it, but to another writable server, %s", left.name, heir.Host)
 		}
@@ -52,23 +58,25 @@ func whyReplaced(m *Machine, h *host) string {
 	return ""
 }
 
-// writerThatTookName returns the writable host to which h's former DNS name has moved. It returns nil if there is none, or if h lost the
-// name less than dnsMoveSettleTime ago. It ignores a host of the same cluster on another timeline, because timelines then decide between
-// the two. A host of another cluster does count. That host is never elected, but the writes must not stay on h, where nobody expects them
-// any more.
+// writerThatTookName returns the writable host to which h's former DNS name has moved. It returns nil if there is none. It ignores
+// a host of the same cluster on another timeline, because timelines then decide between the two. A host of another cluster does count.
+// That host is never elected, but the writes must not stay on h, where nobody expects them any more.
 func (l shardHosts) writerThatTookName(now time.Time, ttl time.Duration, h *host, left formerName) *host {
-	if now.Before(left.at.Add(dnsMoveSettleTime)) {
-		return nil
-	}
 	was := h.rec.Evidence()
 	for _, other := range l {
 		o := other.rec.Last()
-		writes := o.Verdict == role.Writable && o.Lacks() == "" && o.Asked.After(other.rec.Failure().At) && now.Before(o.Asked.Add(ttl))
+		writes := other.answersAsWritable(now, ttl)
 		if other != h && other.canRaiseFloor() && other.hasName(left.name) && writes && !o.SameServer(was) && (other.isForeign || o.Timeline == was.Timeline) {
 			return other
 		}
 	}
 	return nil
+}
+
+// answersAsWritable reports whether the host's last answer is recent and says that it takes writes, in whichever cluster.
+func (h *host) answersAsWritable(now time.Time, ttl time.Duration) bool {
+	o := h.rec.Last()
+	return o.Verdict == role.Writable && o.Lacks() == "" && o.Asked.After(h.rec.Failure().At) && now.Before(o.Asked.Add(ttl))
 }
 
 func (h *host) hasName(name string) bool { return slices.Contains(h.names, name) }
@@ -97,8 +105,8 @@ func (h *host) dropRegainedNames() {
 
 // trackAuroraPromotion follows the role of a server without timelines. When the server is promoted, it overtakes the other writable servers
 // with its system identifier, which excludes them from the election. A server that it lists as an instance of its own cluster is overtaken
-// at once, since a cluster has one writer. Any other server is overtaken unless it answers within overtakenAnswerTimeout, because it may
-// keep running beside a detached secondary of a global database.
+// at once, since a cluster has one writer. Any other server is overtaken unless it answers in time, because it may keep running beside a
+// detached secondary of a global database. If neither server lists the other, it may be in a distant region, and gets unhealthy_after.
 func trackAuroraPromotion(m *Machine, h *host, o role.Observation) {
 	switch {
 	case !o.NoTimelines, o.Asked.Before(h.rec.Last().Asked):
@@ -121,8 +129,12 @@ func trackAuroraPromotion(m *Machine, h *host, o role.Observation) {
 			continue
 		}
 		other.overtaking = rivalPromotion{h.Host, was.Started, m.now, m.now.Add(overtakenAnswerTimeout)}
-		if was.Roster.Self != o.Roster.Self && o.Roster.Contains(was.Roster.Self) {
+		switch {
+		case was.Roster.Self == o.Roster.Self:
+		case o.Roster.Contains(was.Roster.Self):
 			other.overtaking.answerDeadline = m.now
+		case !was.Roster.Contains(o.Roster.Self):
+			other.overtaking.answerDeadline = m.now.Add(m.cfg.UnhealthyAfter)
 		}
 		m.on(other.Host, "", func(other *host) { other.rec.Doubt(m.now, string(h.Host)+" was promoted") })
 	}
@@ -148,10 +160,11 @@ type primaryLineage struct {
 	roster role.AuroraInstances
 	host   role.Host
 	names  []string
+	move   nameMove // of one of these names
 }
 
 func (h *host) primaryLineage() primaryLineage {
-	l := primaryLineage{h.rec.Evidence().Roster, h.Host, slices.Clip(h.names)}
+	l := primaryLineage{roster: h.rec.Evidence().Roster, host: h.Host, names: slices.Clip(h.names)}
 	for _, d := range h.formerNames {
 		l.names = append(l.names, d.name)
 	}
@@ -169,6 +182,25 @@ func (m *Machine) primaryNameMovedTo(h *host) bool {
 		leadsToOld := old != nil && !old.leftDNS && old.hasName(name)
 		return name != "" && h.hasName(name) && !leadsToOld
 	})
+}
+
+// primaryAddressMovedTo reports whether an address that led to the last primary, such as a virtual IP address, now leads to h's server
+// while that primary runs on at another address.
+func (m *Machine) primaryAddressMovedTo(h *host) bool {
+	var hasMoved, oldPrimaryRunsOn bool
+	for _, address := range m.hosts {
+		isOldPrimary := address.lastIdentified.SameServer(m.route.lastElected)
+		oldPrimaryRunsOn = oldPrimaryRunsOn || isOldPrimary
+		hasMoved = hasMoved || address.ledToPrimary && !isOldPrimary && address.lastIdentified.SameServer(h.rec.Evidence())
+	}
+	return hasMoved && oldPrimaryRunsOn
+}
+
+// markPrimaryAddresses sets ledToPrimary on the hosts that lead to the elected server, and clears it on the others.
+func (m *Machine) markPrimaryAddresses() {
+	for _, h := range m.hosts {
+		h.ledToPrimary = h.lastIdentified.SameServer(m.elected.rec.Evidence())
+	}
 }
 
 // markHostsSharingPrimaryName sets sharedNameWithPrimary on each other host to which a name of the elected host also resolves.

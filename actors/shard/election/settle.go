@@ -16,6 +16,7 @@ func (m *Machine) settle() {
 		m.recordFleetSystemID()
 		m.raiseFloor()
 		m.demoteUntoleratedReadOnly()
+		m.trackNameMove()
 		m.sources.rule(m)
 		m.decide()
 		m.sources.expireSwitchoverWait(m)
@@ -49,6 +50,7 @@ func (m *Machine) publish() {
 		v.Elected, v.Evidence = m.elected.Host, m.elected.rec.Evidence()
 		m.last, m.route, m.lineage = m.elected.Host, stickyAddress{lastElected: v.Evidence}, m.elected.primaryLineage()
 		m.markHostsSharingPrimaryName()
+		m.markPrimaryAddresses()
 		if v.Evidence.Timeline != 0 && serverIDOf(v.Evidence) != m.lastElectedID() {
 			m.record.Primary.Set(m.now, primaryOf(v.Evidence))
 		}

@@ -137,16 +137,6 @@ func (t *History) observeStandby(o role.Observation) {
 	}
 }
 
-// LeftBehindOnLaterTimeline reports whether a standby that was reported as StandbyLeftBehind is on a later timeline than the primary, and since
-// when it has not followed. In that case it may be the primary that is left behind.
-func (t *History) LeftBehindOnLaterTimeline(h role.Host) (since time.Time, isOvertaken bool) {
-	s := t.findStandby(h)
-	if s == nil || !s.reportedLeftBehind {
-		return time.Time{}, false
-	}
-	return s.notFollowingSince, s.last.Timeline > t.primary.last.Timeline
-}
-
 // trackTransactionStatuses records which of the primary's transactions a standby has replayed. It clears them for a standby that has
 // diverged, because in another history the same IDs mean other transactions.
 func (t *History) trackTransactionStatuses(s *standbyState, o role.Observation) {

@@ -38,7 +38,7 @@ func TestNameMovesFromAWriter(t *testing.T) {
 			g.Pooler = StartPooler(t, g.Settings)
 			g.Writes(g.Node)
 			z.Lead("db.test", next)
-			g.Logs("no longer resolves to it, but")
+			g.Logs("has moved between two writable servers")
 			if kind != "Aurora" {
 				g.Elects(nil, "unhealthy failover")
 				Await(t, "the hint", func() bool { return strings.Contains(g.Shard()["hint"], "FORGET") })
