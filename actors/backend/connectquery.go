@@ -41,8 +41,7 @@ func (q *ConnectQuery) dial(t Target, login func(Target) (*Login, error)) (*Logi
 	if err == nil && l.left != nil && !maps.Equal(l.left, known) { // nil: the query failed, and the known settings stay
 		left := l.left
 		q.settings.Store(&left)
-		_, _ = l.Conn.Write(terminate) // a courtesy
-		l.discard()
+		l.terminate()
 		l, err = login(with(left))
 	}
 	if err != nil {

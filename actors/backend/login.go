@@ -77,6 +77,9 @@ type Target struct {
 	Catalog *catalogcache.Watch
 	// SamplesFunctions says that the pool's sessions use the catalog, so that the login should give it hints.
 	SamplesFunctions bool
+
+	// triesIdentity asks for Login.identity. Unlike with Identify, the login succeeds without it.
+	triesIdentity bool
 }
 
 // Login is a server connection that is logged in and at rest. The receiver owns Conn.
@@ -96,6 +99,7 @@ type Login struct {
 	Origin    catalog.LoginState
 	Triggered StateLeftByLoginTriggers
 	left      map[string]string // the settings that connect_query left
+	identity  *role.Identity    // see Target.triesIdentity; nil if the server has not told it
 
 	// Serializable says that the session's transactions were SERIALIZABLE by default at login, which a standby refuses.
 	Serializable bool
@@ -111,6 +115,12 @@ func (l *Login) discard() {
 	if l != nil && l.Conn != nil {
 		l.Conn.Close()
 	}
+}
+
+// terminate is discard for a connection that works. It spares the server's log a complaint.
+func (l *Login) terminate() {
+	_, _ = l.Conn.Write(terminate)
+	l.discard()
 }
 
 // Proof is what a server said of itself on a connection, at login or in answer to a Fence.
@@ -243,6 +253,14 @@ func prepare(ctx context.Context, c *pgconn.PgConn, t Target) (*Login, error) {
 		c.Close(ctx)
 		return nil, err
 	}
+	var identity *role.Identity
+	if t.triesIdentity && !isPoolerConsole(c) {
+		if proof, _, err := identify(ctx, c, false); err == nil {
+			identity = &proof.Identity
+		} else if c.IsClosed() {
+			return nil, err
+		}
+	}
 	var left map[string]string
 	var warning error
 	if t.Connect != nil {
@@ -287,7 +305,7 @@ func prepare(ctx context.Context, c *pgconn.PgConn, t Target) (*Login, error) {
 	}
 	return &Login{Conn: h.Conn, Params: h.ParameterStatuses, PID: h.PID, Secret: h.SecretKey, Proof: proof, Query: query, Warning: warning, left: left,
 		Origin: found.catalogInfo, Triggered: found.triggerState, Serializable: found.catalogInfo.DefaultsToSerializable,
-		keeper: t.TLS, serverName: t.Name, timeout: t.Timeout}, nil
+		identity: identity, keeper: t.TLS, serverName: t.Name, timeout: t.Timeout}, nil
 }
 
 // dialFunc connects with t's socket options, and agrees on TLS.
