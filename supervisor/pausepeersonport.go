@@ -11,7 +11,7 @@ import (
 )
 
 // Processes that serve one port without a fleet pause together, as the members of a fleet do. They exchange their orders
-// (cluster.SharedOrders), and send each other the operations of SWITCHOVER and PAUSE FLEET.
+// (cluster.SharedOrders), and send each other the operations of SWITCHOVER, PAUSE, RESUME and RELOAD.
 
 // peerOperation is a cluster.Operation for another process on the port.
 type peerOperation struct {
@@ -47,6 +47,14 @@ func (s *Fencepost) RunOnPeerProcesses(ctx context.Context, limit time.Duration,
 		}
 	}
 	return all
+}
+
+// ReloadPeerProcesses has the other processes on the port read their settings again, as RELOAD does. It blocks for a few seconds at most,
+// and logs a failure.
+func (s *Fencepost) ReloadPeerProcesses() {
+	if err := s.tree.orders.NewCommand(context.Background(), nil, "").ReloadPeers(); err != nil {
+		s.log.Warn().Str("error", ask.ErrorAsOneLine(ask.ToClientError(err))).Str("command", "RELOAD").Msg("order of a signal failed")
+	}
 }
 
 // isRunning reports whether the process pid may still be running on this port. It is false for a process that has ended because its last

@@ -39,8 +39,8 @@ const (
 	staleSocketAge          = time.Minute     // before its removal: the file exists a moment before it listens
 )
 
-// peerRequest is a request to another process on the port. It carries either a webhook notice for a shard, or an operation of SWITCHOVER or
-// PAUSE FLEET. With neither, it asks for the receiver's records of its shards, and may carry the sender's. In every case, a receiver
+// peerRequest is a request to another process on the port. It carries either a webhook notice for a shard, or an operation of the
+// console. With neither, it asks for the receiver's records of its shards, and may carry the sender's. In every case, a receiver
 // that is not a member of a fleet merges the field Orders into its own fleet orders.
 type peerRequest struct {
 	Shard        string                    `json:"shard,omitempty"`
@@ -224,7 +224,7 @@ func (o *peerProcesses) askAll(ctx context.Context, q *peerRequest) (all []*peer
 				defer c.Close()
 				defer guard.AfterContextDone(ctx, guard.LogOnly, func() { _ = c.Close() })()
 				if q != nil && roundTripPeerRequest(c, q, a) != nil {
-					a.Refusal = "it does not answer"
+					a.Refusal = orders.PeerIsSilent
 				}
 			})
 		}

@@ -35,7 +35,7 @@ func resume(x *execution, s statement) error {
 	if db == "" && x.c.orders.EndSuspension() {
 		return x.sendCommandComplete("RESUME")
 	}
-	if db == "" && RefusesResume(x.ops) {
+	if db == "" && RefusesResume(x.ops) && !x.orderCommand().SharesPort() { // A pause of the whole port must not outlast this process.
 		return pgerr.ConsoleError("pooler is shutting down")
 	}
 	return x.completeUnlessFailed("RESUME", x.orderCommand().Resume(db))

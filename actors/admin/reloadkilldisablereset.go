@@ -33,7 +33,7 @@ func reload(x *execution, s statement) error {
 		if keys := x.ops.Config().NeedRestart; len(keys) > 0 {
 			x.notice("these changes need a restart: " + strings.Join(keys, ", "))
 		}
-		return x.sendCommandComplete("RELOAD")
+		return x.completeUnlessFailed("RELOAD", x.orderCommand().ReloadPeers())
 	case <-ctx.Done():
 		return pgerr.ConsoleError("RELOAD has not finished yet").WithHint("It continues; the log will have its result.")
 	}

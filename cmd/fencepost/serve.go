@@ -188,7 +188,9 @@ func obey(s *supervisor.Fencepost, signals <-chan os.Signal, reopen func(), log 
 		case syscall.SIGHUP:
 			notifySystemd(log, daemon.SdNotifyReloading+"\n"+daemon.SdNotifyMonotonicUsec())
 			runWithLogTimeout(reopen)
-			_ = s.Reload() // logged
+			if s.Reload() == nil { // A failure is logged.
+				s.ReloadPeerProcesses()
+			}
 			notifySystemd(log, daemon.SdNotifyReady)
 			continue
 		}

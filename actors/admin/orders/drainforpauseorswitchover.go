@@ -133,6 +133,8 @@ func (x *Command) askHoldersToRelease(used backendsByID, m frontend.Vacate) (rec
 	return receiveOnly, strings.Join(names, ", "), err
 }
 
+var errPauseEnded = pgerr.ConsoleError("PAUSE was ended by RESUME")
+
 // awaitPause returns when the server connections of a paused database are closed, except for the WAL streams that WITH FORCE spares. If it
 // fails, pinned names the pinned clients that it was waiting for.
 func (x *Command) awaitPause(p *pauseState, isForced bool) (pinned string, err error) {
@@ -142,7 +144,7 @@ func (x *Command) awaitPause(p *pauseState, isForced bool) (pinned string, err e
 			pinned = names
 		}
 		if !p.isInForce() {
-			return 0, pgerr.ConsoleError("PAUSE was ended by RESUME")
+			return 0, errPauseEnded
 		}
 		return receiveOnly, nil
 	})

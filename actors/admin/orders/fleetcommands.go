@@ -113,7 +113,7 @@ func (x *Command) pauseNewMembers(answers []cluster.Answer, text, order string) 
 }
 
 func (x *Command) broadcastStatement(limit time.Duration, verb, text, order string) ([]cluster.Answer, error) {
-	isForPort := verb == "PAUSE" || verb == "RESUME"
+	isForPort := verb == "PAUSE" || verb == "RESUME" || verb == "RELOAD"
 	if x.ops.Fleet() == nil && (!isForPort || len(x.ops.ContactPeerProcesses(x.ctx, "", nil)) == 0) {
 		x.notice("no fleet is configured: " + verb + " applies to this process only")
 	}

@@ -84,7 +84,7 @@ func (o *Orders) holdShard(ctx context.Context, args []string) (*holding, error)
 		// This member came to the fleet after the switchover: to hold the new primary would begin another one.
 		return &holding{from: from, elected: row.View.Elected}, nil
 	}
-	if err := x.checkPauseReachesPeers(true); err != nil { // at each heartbeat: a successor may come meanwhile
+	if err := x.checkPauseReachesPeers(); err != nil { // at each heartbeat: a successor may come meanwhile
 		return nil, pgerr.ConsoleError(err.Message).WithDetail(err.Hint) // a member's answer carries no hint
 	}
 	state, err := o.holdNow(ctx, ref, order, from, time.Duration(ms)*time.Millisecond)

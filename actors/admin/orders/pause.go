@@ -18,7 +18,7 @@ import (
 // pauseState is one PAUSE or KILL, from the command to its RESUME.
 type pauseState struct {
 	database       string
-	fleetOrderID   string // ID of the PAUSE FLEET that began the pause or took it over, or ""; guarded by Orders.mu
+	fleetOrderID   string // ID of the order that began the pause or took it over, or ""; guarded by Orders.mu
 	isNeededByKill bool   // KILL relies on it, so a PAUSE that fails does not undo it; guarded by Orders.mu
 	hasEnded       atomic.Bool
 }
@@ -63,15 +63,18 @@ func (o *Orders) Pauses() (all []PauseRow) {
 }
 
 // Pause runs PAUSE for db, or for all databases if db is "". It returns when their server connections are closed, except for the WAL
-// streams that WITH FORCE spares.
+// streams that WITH FORCE spares. Without a fleet, that includes the connections of the other processes on the port.
 func (x *Command) Pause(db string, isForced bool) error {
-	if err := x.checkPauseReachesPeers(x.fleetOrderID != ""); err != nil {
+	if x.isForPort() {
+		return x.pausePort(db, isForced)
+	}
+	if err := x.checkPauseReachesPeers(); err != nil {
 		if x.fleetOrderID != "" { // PAUSE FLEET takes effect everywhere or nowhere
 			return pgerr.ConsoleError(err.Message).WithDetail(err.Hint)
 		}
 		x.notice(err.Message)
 	}
-	p, replies, err := x.orders.beginPause(db, x.fleetOrderID)
+	p, replies, err := x.orders.beginPause(db, x.fleetOrderID, x.fleetOrderID != "")
 	if err != nil {
 		return err
 	}
@@ -99,17 +102,17 @@ func (x *Command) Pause(db string, isForced bool) error {
 }
 
 // beginPause begins a pause. Pausing a database again is allowed, and returns its existing pause to wait for. The parameter order is the ID
-// of a PAUSE FLEET, or "" for a plain PAUSE.
+// of the order to record, or "" for a pause of one member.
 //
 // It fails during a SUSPEND, and for a PAUSE FLEET that has already been called off. It also fails if all databases are paused. The
 // exception is a PAUSE FLEET of all databases when the pause in force is the fleet's too.
-func (o *Orders) beginPause(database, order string) (*pauseState, []chan int, error) {
+func (o *Orders) beginPause(database, order string, isFleetCommand bool) (*pauseState, []chan int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	all := o.paused[""]
 	// A PAUSE FLEET may find its pause already in force. The order may have arrived by gossip before the command, or the operator may be
 	// repeating the command for a member that has resumed.
-	isRepeated := all != nil && order != "" && all.fleetOrderID != "" && database == ""
+	isRepeated := all != nil && isFleetCommand && all.fleetOrderID != "" && database == ""
 	if all != nil && !isRepeated || o.suspended {
 		return nil, nil, pgerr.ConsoleError("already suspended/paused")
 	}
@@ -164,7 +167,8 @@ func (o *Orders) endPause(database string) []chan int {
 	return o.sendToLanes(lane.Resume, database)
 }
 
-// Resume runs RESUME. It ends the pause of db, or the pause of all databases if db is "".
+// Resume runs RESUME. It ends the pause of db, or the pause of all databases if db is "". Without a fleet, it does so in the other
+// processes on the port too.
 func (x *Command) Resume(db string) error {
 	var wasPaused bool
 	var replies []chan int
@@ -175,7 +179,8 @@ func (x *Command) Resume(db string) error {
 			replies = x.orders.endPause(db)
 		}
 	})
-	if !wasPaused {
+	wasPeerPaused := x.resumePeers(db)
+	if !wasPaused && !wasPeerPaused {
 		if db == "" {
 			return pgerr.ConsoleError("pooler is not paused/suspended")
 		}
@@ -188,11 +193,14 @@ func (x *Command) Resume(db string) error {
 func (o *Orders) withdrawFleetPause(ctx context.Context, order string) error {
 	x := o.NewCommand(ctx, nil, "")
 	var replies []chan int
-	guard.WithLock(&o.mu, func() {
-		o.withdrawOrder(fleetorders.Pause, order)
-		replies = o.enforceFleetPauses()
-	})
+	guard.WithLock(&o.mu, func() { replies = o.endPauseOrder(order) })
 	return x.awaitLoopReplies(replies)
+}
+
+// endPauseOrder withdraws an order, and ends the pause that only this order kept in force. The caller holds o.mu.
+func (o *Orders) endPauseOrder(order string) []chan int {
+	o.withdrawOrder(fleetorders.Pause, order)
+	return o.enforceFleetPauses()
 }
 
 // Kill runs KILL. It ends all clients and server connections of db at once, or of all databases if db is "". New clients wait for RESUME.

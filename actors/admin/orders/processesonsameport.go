@@ -23,13 +23,13 @@ func (o PeerProcess) String() string {
 }
 
 // checkPauseReachesPeers returns an error that names the other processes on this port that a pause would not reach, or nil if there are
-// none. isForAll is true for PAUSE FLEET and SWITCHOVER, and false for a plain PAUSE.
-func (x *Command) checkPauseReachesPeers(isForAll bool) *pgerr.Error {
+// none.
+func (x *Command) checkPauseReachesPeers() *pgerr.Error {
 	var names []string
 	for _, o := range x.ops.ContactPeerProcesses(x.ctx, "", nil) {
 		isReached := o.Member
 		if x.ops.Fleet() == nil {
-			isReached = isForAll && !o.Member && o.RefusalReason == ""
+			isReached = !o.Member && o.RefusalReason == ""
 		}
 		if !isReached {
 			names = append(names, o.String())
@@ -57,6 +57,6 @@ func (x *Command) shareShardRecordsWithPeers() {
 // appliesToPeerProcesses reports whether, without a fleet, an operation must also be sent to the other processes on the port. The end of a
 // PAUSE is not sent, because those processes learn of it from the shared fleet orders.
 func appliesToPeerProcesses(verb string, args []string) bool {
-	isPause := verb == statementVerb && strings.HasPrefix(args[0], "PAUSE")
-	return isPause || verb == pauseWritesVerb || verb == resumeWritesVerb
+	isPauseOrReload := verb == statementVerb && (strings.HasPrefix(args[0], "PAUSE") || args[0] == "RELOAD")
+	return isPauseOrReload || verb == pauseWritesVerb || verb == resumeWritesVerb
 }
