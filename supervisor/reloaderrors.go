@@ -2,6 +2,7 @@ package supervisor
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -20,7 +21,9 @@ type reloadErrors struct {
 // recordReloadResult records the outcome of a full reload. A success also clears the error of the watched files.
 func (r *reloadErrors) recordReloadResult(err error) {
 	if err != nil {
-		r.fullReload.Store(config.NewReloadFailure(err, time.Now()))
+		failure := config.NewReloadFailure(err, time.Now())
+		failure.StopsStart = failure.StopsStart && !errors.Is(err, errSwitchoverInProgress)
+		r.fullReload.Store(failure)
 		return
 	}
 	r.fullReload.Store(nil)
