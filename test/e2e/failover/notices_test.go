@@ -136,9 +136,10 @@ func TestLingeringProcess(t *testing.T) {
 
 	console := g.Console()
 	defer console.Terminate()
-	if got, err := console.Exchange(2, Query("PAUSE"), Query("RESUME")); err != nil || !strings.Contains(got, name) {
-		t.Errorf("PAUSE: %s, %v; want a notice that names %s", got, err, name)
-	}
+	console.Does(t, "PAUSE")
+	write := delayed(t, func() (string, error) { return c.Where(true) })
+	console.Does(t, "RESUME")
+	g.By("a write after the pause", g.Node)(write())
 
 	post(g, g.Nodes[1].Addr(), 1, http.StatusOK)
 	if port, err := c.Where(true); err == nil {
