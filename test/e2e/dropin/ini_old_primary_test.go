@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"fencepost/soak/rig/pgcluster"
 	. "fencepost/test/e2e"
@@ -64,6 +65,14 @@ func TestLineWithoutKeySkipsAnOldPrimary(t *testing.T) {
 	serversOfNewConnections(t, startedLate, true)
 	Same(t, "rows on the old primary", rowsAt(t, old), 0)
 	Same(t, "rows on the new primary", rowsAt(t, next), 8)
+
+	// This pooler knows only a SCRAM verifier, so it can check the other host only with the keys of its client.
+	withVerifier := LayBouncer(t, g.Lab, withDatabases(line, "auth_type = scram-sha-256\nadmin_users ="))
+	withVerifier.File("users", fmt.Sprintf("%q %q\n", AppUser, g.Value("SELECT rolpassword FROM pg_authid WHERE rolname = '"+AppUser+"'")))
+	withVerifier.Start(nil)
+	writers := startWriters(t, withVerifier, "client")
+	Must(t, writers.Await(t.Context(), next.Port, time.Time{}))
+	Same(t, "lost rows", LostRows(t, writers, next), 0)
 
 	// No operator could tell such a line to forget the failover, so it serves the only server that is left.
 	Must(t, next.Kill())

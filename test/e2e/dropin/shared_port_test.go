@@ -140,3 +140,15 @@ func TestPauseBesideAProcessThatHangsOrVanishes(t *testing.T) {
 		Same(t, "an answer after the old process has gone", answer, "ok")
 	}
 }
+
+// A plain PAUSE of the last release is that process's own, so its successor knows nothing of it.
+func TestResumeEndsAPauseOfTheLastRelease(t *testing.T) {
+	t.Parallel()
+	released, _ := ReleasedProgram(t)
+	p := startOldProcess(t, restart{oldProgram: released})
+	order(p.Bouncer, "PAUSE app")
+	p.replace(restart{})
+	written := begin(t, "the old process's write", mark(p.client))
+	Same(t, "RESUME", answerOf(p.Bouncer, "RESUME app"), "ok")
+	Same(t, "the write after RESUME", written(), "<nil>")
+}
