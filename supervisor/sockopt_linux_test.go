@@ -120,7 +120,7 @@ func TestNewClientsGetTheReloadedTCPSettings(t *testing.T) {
 			try.To(s.Reload())
 			expect(unix.SOL_SOCKET, map[int]int{unix.SO_KEEPALIVE: 0})
 
-			save("")
+			save("tcp_keepidle = '0s'")
 			try.To(s.Reload())
 			systemIdle := strings.TrimSpace(string(try.Get(os.ReadFile("/proc/sys/net/ipv4/tcp_keepalive_time"))))
 			expect(unix.IPPROTO_TCP, map[int]int{unix.TCP_KEEPIDLE: try.Get(strconv.Atoi(systemIdle))})
