@@ -12,7 +12,8 @@ PATH=$PATH:$(printf '%s\n' /usr/lib/postgresql/*/bin | sort -V | tail -1)
 ip link set lo up
 for n in 1 2 3 9 10 11; do ip address add 10.0.0.$n/32 dev lo; done
 export APP_PASSWORD=app-secret OPS_PASSWORD=ops-secret
-export XDG_STATE_HOME=$lab/state # A process that serves a URL must not remember the servers of an earlier lab.
+unset STATE_DIRECTORY
+export XDG_STATE_HOME=$lab/state # A process must not remember the servers of an earlier lab.
 
 step() { printf '== %3ds %s\n' $SECONDS "$*"; }
 fail() { echo "FAILED: $*" >&2; exit 1; }

@@ -50,10 +50,7 @@ func sharedRecordsOf(shards map[string]*shard.Shard) (all []shard.SharedRecord) 
 // has all shards after the reload. If no shard in next matches the record of a removed shard, that record is kept for a later reload.
 func (s *Fencepost) passStateToNewShards(cfg *config.Config, next map[string]*shard.Shard) {
 	earlier := slices.Concat(sharedRecordsOf(s.shards), s.endedShards)
-	databases := map[string][]string{}
-	for name, db := range cfg.Databases {
-		databases[db.Shard] = append(databases[db.Shard], name)
-	}
+	databases := databasesByShard(cfg)
 	for name, sh := range next {
 		if section := cfg.Shards[name]; section.IsMonitored() {
 			sh.SetServersAndDatabases(shardServerNames(section), databases[name]...)
@@ -66,6 +63,16 @@ func (s *Fencepost) passStateToNewShards(cfg *config.Config, next map[string]*sh
 	present := sharedRecordsOf(next)
 	ended := slices.DeleteFunc(earlier, func(k shard.SharedRecord) bool { return slices.ContainsFunc(present, k.IsSameShard) })
 	s.endedShards = ended[:min(len(ended), maxRemovedShards)]
+}
+
+// databasesByShard returns the sorted names of each shard's databases.
+func databasesByShard(cfg *config.Config) map[string][]string {
+	databases := map[string][]string{}
+	for _, name := range slices.Sorted(maps.Keys(cfg.Databases)) {
+		shard := cfg.Databases[name].Shard
+		databases[shard] = append(databases[shard], name)
+	}
+	return databases
 }
 
 // formerShardNames returns the names of the shards that served any of the databases and that this reload removes, together with those
@@ -138,8 +145,8 @@ func (s *Fencepost) shareShardStateUntilAlone() {
 func (s *Fencepost) saveStateFiles() {
 	var saves guard.Group
 	for _, k := range sharedRecordsOf(s.currentShards()) {
-		if section := s.Config().Shards[k.Shard]; section != nil && section.StateFile != "" {
-			saves.Go(func() { _, _ = statefile.Disk{}.Save(section.StateFile, k.Record) }) // The shard has already logged a failing disk.
+		if section := s.Config().Shards[k.Shard]; section != nil && s.StateFile(section) != "" {
+			saves.Go(func() { _, _ = statefile.Disk{}.Save(s.StateFile(section), k.Record) }) // The shard has already logged a failing disk.
 		}
 	}
 	saved := make(chan struct{})

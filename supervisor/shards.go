@@ -35,6 +35,7 @@ func (s *Fencepost) shardHandles(cfg *config.Config) map[string]*shard.Shard {
 
 // replaceShards makes next the shards of the process. New shards first inherit the records of the old ones, so that no floor is forgotten.
 func (s *Fencepost) replaceShards(cfg *config.Config, next map[string]*shard.Shard) {
+	s.claimStateFiles(cfg)
 	s.passStateToNewShards(cfg, next)
 	s.keys.follow(cfg.Shards, next)
 	s.shards = next
@@ -62,7 +63,7 @@ func shardSettings(s *Fencepost, cfg *config.Config, c *config.Shard) shard.Sett
 	st := shard.Settings{User: user, Source: s.keys.source(c.Name, user, password), Database: dbname, Otherwise: cfg.MonitorDatabases(c, shard.MaxOtherwise),
 		Interval: c.RoleCheckInterval, LoginLimit: cfg.Fencepost.ServerConnectTimeout, Election: e, Health: h,
 		Refuse: c.FailoverPolicy == config.FailoverRefuse, Warm: c.FailoverWarm, Balance: balances[c.StandbyBalance],
-		MaxLagTime: c.MaxLagTime, MaxLagBytes: uint64(c.MaxLagBytes), StateFile: c.StateFile, TLS: s.serverTLS.of(c.Name),
+		MaxLagTime: c.MaxLagTime, MaxLagBytes: uint64(c.MaxLagBytes), StateFile: s.StateFile(c), TLS: s.serverTLS.of(c.Name),
 		Sources: cfg.SourcesOf(c), SourceTTL: c.SourceTTL, SourceHint: c.SourcePolicy == config.SourceHint, HasLoginOfURL: cfg.IsOfURL()}
 	for _, host := range c.Hosts {
 		st.Hosts = append(st.Hosts, shard.HostSetting{Addr: host.Addr, Role: roles[host.Role]})
@@ -81,6 +82,7 @@ func (t *tree) spawnShard(ctx actor.Context, sh *shard.Shard) {
 	}
 	if section := cfg.Shards[sh.Name]; section != nil && section.IsMonitored() {
 		c.Settings = shardSettings(t.s, cfg, section)
+		c.AcceptsNewCluster = t.s.inheritFromStateFiles(cfg, sh, t.listener == nil) // The listener is started last.
 	}
 	t.spawned++
 	pid, err := ctx.SpawnNamed(t.s.parts.Shard(c), shardPrefix+url.QueryEscape(sh.Name)+"-"+strconv.Itoa(t.spawned))

@@ -16,8 +16,10 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"fencepost/actors/shard/statefile"
 	"fencepost/internal/config"
 	"fencepost/internal/config/connurl"
+	"fencepost/supervisor"
 )
 
 // answers are the choices that init writes into settings.
@@ -148,8 +150,10 @@ func (a *answers) ask(in io.Reader, out io.Writer) error {
 type draft struct {
 	path, listen, fleet string
 	port                int
-	// state is the state file, and socketDir the directory of the Unix socket. "" means none.
-	state, socketDir string
+	// state is the state file, or "" for the default one.
+	state string
+	// socketDir is the directory of the Unix socket, or "" for none.
+	socketDir string
 	// variables is set if members share the file and one machine, and so differ in their environment. It has the first member's values.
 	variables string
 }
@@ -177,7 +181,7 @@ func (a *answers) loneDraft(path string) draft {
 		socketDir: defaultSocketDir,
 	}
 	if a.service {
-		d.state = serviceStateDir + "/main.state"
+		d.state = statefile.ServiceDir + "/main.state"
 		d.socketDir = "/run/fencepost"
 	}
 	return d
@@ -219,7 +223,11 @@ func (a *answers) text(d draft) []byte {
 		own += config.RecommendedMemberSettings
 	}
 	own += a.resolveCommitsLines()
-	shard := keys("hosts", a.hosts, "monitor_user", a.user, "state_file", d.state) + config.RecommendedShardSettings
+	shard := keys("hosts", a.hosts, "monitor_user", a.user)
+	if d.state != "" {
+		shard += keys("state_file", d.state)
+	}
+	shard += config.RecommendedShardSettings
 	return fmt.Appendf(nil, `# "fencepost example" prints every setting with its meaning.
 [fencepost]
 %s
@@ -253,18 +261,22 @@ func (a *answers) reportWritten(d draft, out io.Writer) {
 	}
 }
 
-// keepStateOfURL gives a draft the state file that serve has written for the same URL, and returns what to tell the user. Without such a
-// file, it returns "". It shares the file instead of copying it, because that process may still see a failover.
+// keepStateOfURL leaves a draft's state file to the default if serve has written one for the URL's hosts, and returns what to tell the user.
+// Without such a file, it returns "". A copy would miss a failover that the running process sees later.
 func (a *answers) keepStateOfURL(d *draft) string {
-	path := findStateFile(a.url.Hosts)
+	section := config.DefaultShard("main")
+	for _, addr := range a.url.Hosts {
+		section.Hosts = append(section.Hosts, config.Host{Addr: addr})
+	}
+	path := statefile.FindDefault(supervisor.DescribeForStateFile(section, nil))
 	switch {
 	case path == "":
 		return ""
 	case a.service || d.fleet != "": // The file is for another system user or for other machines.
 		return adviseCopyingState(path)
 	}
-	d.state = path
-	return fmt.Sprintf("It keeps using %s, the state file of this URL, so earlier failovers are remembered.\n", path)
+	d.state = ""
+	return fmt.Sprintf("It sets no state_file, so Fencepost finds %s and remembers earlier failovers.\n", path)
 }
 
 // adviseCopyingState tells the user how to copy a state file. The files beside it hold the last primary, the lost commits and the webhook's

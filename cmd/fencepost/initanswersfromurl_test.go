@@ -17,6 +17,7 @@ import (
 	"fencepost/internal/config"
 	"fencepost/soak/rig/testcert"
 	"fencepost/soak/rig/try"
+	"fencepost/supervisor"
 )
 
 // inNewHome keeps a test away from the user's password file and state files.
@@ -55,24 +56,21 @@ func TestURLRunsWhatInitWrites(t *testing.T) {
 	}
 }
 
-func TestStateFileBelongsToTheHosts(t *testing.T) {
-	inNewHome(t)
-	stateOf := func(url string) string { return loadURL(t, url).Shards["main"].StateFile }
-	first := stateOf("postgres://app:p@pg1,pg2/shop")
-	if same := stateOf("postgresql://ops:q@pg2:5432,pg1"); same != first || !strings.HasPrefix(first, os.Getenv("HOME")+"/fencepost/") {
-		t.Errorf("one cluster has %s and %s", first, same)
-	}
-	if stateOf("postgres://app:p@pg1:5433,pg2:5433/shop") == first {
-		t.Errorf("two clusters share %s", first)
-	}
+// stateFileOfURL returns the path at which serve keeps the state of a URL.
+func stateFileOfURL(t *testing.T, url string) string {
+	t.Helper()
+	described := supervisor.DescribeForStateFile(loadURL(t, url).Shards["main"], nil)
+	files := statefile.ClaimDefaults(statefile.Process{IsOfURL: true, Shards: []statefile.Shard{described}})
+	defer files.Release()
+	return files.ByShard["main"].Path
 }
 
 func TestInitKeepsTheStateFileOfItsURL(t *testing.T) {
 	inNewHome(t)
-	served := loadURL(t, "postgres://app:p@pg1,pg2/shop").Shards["main"].StateFile
+	served := stateFileOfURL(t, "postgres://app:p@pg1,pg2/shop")
 	try.Must(t, os.WriteFile(served, []byte(`{"system_identifier":"7","timeline":2}`), 0o600))
 	for _, c := range []struct{ file, args, state, says string }{
-		{"same.toml", "postgres://ops2:q@pg2,pg1:5432", served, "It keeps using " + served},
+		{"same.toml", "postgres://ops2:q@pg2,pg1:5432", "", "Fencepost finds " + served},
 		{"other.toml", "postgres://app:p@pg3,pg4", "other.state", ""},
 		{"service.toml", "postgres://app:p@pg1,pg2 --service", "/var/lib/fencepost/main.state", "old='" + served},
 		{"fleet.toml", "postgres://app:p@pg1,pg2 --join 10.0.0.9,10.0.0.10", "fleet.state", "old='" + served},
@@ -88,7 +86,7 @@ func TestInitKeepsTheStateFileOfItsURL(t *testing.T) {
 func TestInitsAdviceCopiesTheWholeState(t *testing.T) {
 	inNewHome(t)
 	t.Setenv("XDG_STATE_HOME", filepath.Join(t.TempDir(), "it's $mine"))
-	served := loadURL(t, "postgres://app:p@pg1,pg2/shop").Shards["main"].StateFile
+	served := stateFileOfURL(t, "postgres://app:p@pg1,pg2/shop")
 	now := shardstate.WallTime(time.Now())
 	want := shardstate.Record{
 		SystemID:      7,

@@ -139,7 +139,7 @@ func serve(c *cobra.Command, o options) error {
 			log.Warn().Err(err).Msg("the terminal is still in use")
 		}
 	}
-	logStart(log, cfg, s.ListenAddresses(), inherited)
+	logStart(log, cfg, s, inherited)
 	notifySystemd(log, daemon.SdNotifyReady)
 	reopen := func() {
 		if err := file.reopen(); err != nil {
@@ -152,7 +152,8 @@ func serve(c *cobra.Command, o options) error {
 }
 
 // logStart writes the line that says what runs, and where.
-func logStart(log zerolog.Logger, cfg *config.Config, listeners []string, in supervisor.Inherited) {
+func logStart(log zerolog.Logger, cfg *config.Config, s *supervisor.Fencepost, in supervisor.Inherited) {
+	listeners := s.ListenAddresses()
 	if path := cfg.Fencepost.UnixSocket(); path != "" {
 		listeners = append(listeners, path)
 	}
@@ -161,7 +162,7 @@ func logStart(log zerolog.Logger, cfg *config.Config, listeners []string, in sup
 	}
 	line := log.Info().Str("version", version).Str("file", cfg.Path).Strs("listeners", listeners).Str("admin_http", cfg.Fencepost.AdminHTTP)
 	if shard := cfg.Shards["main"]; cfg.Path == urlPlaceholderPath && shard != nil { // No file shows these two.
-		line.Strs("hosts", shard.Addrs()).Str("state_file", shard.StateFile)
+		line.Strs("hosts", shard.Addrs()).Str("state_file", s.StateFile(shard))
 	}
 	if f := cfg.Fleet; f != nil {
 		machine, _ := os.Hostname() // the start has failed if it is needed and missing

@@ -2,11 +2,9 @@ package main
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -26,8 +24,6 @@ const urlPlaceholderPath = "URL"
 const (
 	defaultPort      = 6432
 	defaultSocketDir = "/tmp"
-	// serviceStateDir is the StateDirectory of the systemd unit, and the container image's mount point for a volume.
-	serviceStateDir = "/var/lib/fencepost"
 	// envInImage is set by the Containerfile.
 	envInImage = "FENCEPOST_IN_IMAGE"
 )
@@ -85,12 +81,7 @@ func (o options) loadConfigFromURL() (*config.Config, error) {
 	var warnings []config.Problem
 	warn := func(key, rule string) { warnings = append(warnings, config.Problem{Key: key, Rule: rule}) }
 
-	var err error
-	d.state, err = chooseStateFile(a.hosts)
-	if err != nil {
-		warn("shards.main.state_file", fmt.Sprintf("no directory can be written (%v). Fencepost forgets failovers when it restarts, "+
-			"and may then write to an old primary. Set XDG_STATE_HOME to a directory that lasts", err))
-	}
+	d.state = ""
 	d.socketDir = chooseSocketDir()
 	if d.socketDir == "" {
 		warn("fencepost.unix_socket_dir", "neither "+strings.Join(socketDirs, " nor ")+" can be written, so explain, top and console cannot log in")
@@ -124,75 +115,14 @@ func (a *answers) configFromDraft(d draft, warnings []config.Problem) (*config.C
 	return made.Parse(urlPlaceholderPath)
 }
 
-// stateFileName returns a name that depends only on the set of hosts. Processes for the same cluster therefore share a state file, whatever
-// their ports and users, and processes for different clusters do not.
-func stateFileName(hosts []string) string {
-	sorted := slices.Sorted(slices.Values(hosts))
-	digest := sha256.Sum256([]byte(strings.Join(sorted, ",")))
-	return fmt.Sprintf("%x.state", digest[:8])
-}
-
-// findStateFile returns the state file that this user's process has written while serving a URL with the given hosts, or "". It creates
-// nothing.
-func findStateFile(hosts []string) string {
-	for _, dir := range stateDirs() {
-		path := filepath.Join(dir, stateFileName(hosts))
-		if checkWritable(dir) == nil && !isFileMissing(path) {
-			return path
-		}
-	}
-	return ""
-}
-
-// chooseStateFile returns the path of the state file in the first of stateDirs that is writable. It creates the directory if necessary.
-func chooseStateFile(hosts []string) (string, error) {
-	var failures []string
-	for _, dir := range stateDirs() {
-		err := os.MkdirAll(dir, 0o700)
-		if err == nil {
-			err = checkWritable(dir)
-		}
-		if err == nil {
-			return filepath.Join(dir, stateFileName(hosts)), nil
-		}
-		failures = append(failures, err.Error())
-	}
-	return "", errors.New(cmp.Or(strings.Join(failures, "; "), "HOME is not set"))
-}
-
-// stateDirs lists the conventional directories for a state file, the preferred one first. The service's directory comes before the home
-// directory, because in a container the home directory is not on a volume.
-func stateDirs() (dirs []string) {
-	if ofSystemd, _, _ := strings.Cut(os.Getenv("STATE_DIRECTORY"), ":"); filepath.IsAbs(ofSystemd) {
-		dirs = append(dirs, ofSystemd)
-	}
-	if xdg := os.Getenv("XDG_STATE_HOME"); filepath.IsAbs(xdg) {
-		dirs = append(dirs, filepath.Join(xdg, "fencepost"))
-	}
-	if !isFileMissing(serviceStateDir) {
-		dirs = append(dirs, serviceStateDir)
-	}
-	if home := os.Getenv("HOME"); filepath.IsAbs(home) {
-		dirs = append(dirs, filepath.Join(home, ".local", "state", "fencepost"))
-	}
-	return dirs
-}
-
 // chooseSocketDir returns the first of socketDirs that is writable, or "".
 func chooseSocketDir() string {
 	for _, dir := range socketDirs {
-		if checkWritable(dir) == nil {
+		if unix.Access(dir, unix.W_OK|unix.X_OK) == nil {
 			return dir
 		}
 	}
 	return ""
-}
-
-func checkWritable(dir string) error {
-	if err := unix.Access(dir, unix.W_OK|unix.X_OK); err != nil {
-		return fmt.Errorf("write to %s: %w", dir, err)
-	}
-	return nil
 }
 
 // redactURLInArgs replaces the URL in os.Args with a placeholder, because admin_http shows os.Args at /debug/pprof/cmdline.

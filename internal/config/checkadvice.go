@@ -21,10 +21,6 @@ func (r *reader) advise(c *Config) []Problem {
 		if !r.has("shards", name) { // The shard has no section in which a key could be set.
 			continue
 		}
-		if s.canChangePrimary() {
-			recommend(`is not set, so Fencepost forgets failovers when it restarts, and may then write to an old primary. `+
-				`Set it to a file such as "/var/lib/fencepost/`+name+`.state", in a directory that Fencepost's user can write to`, "shards", name, "state_file")
-		}
 		if c.allowsStaleReads(s) && !r.has("shards", name, "max_lag_bytes") {
 			recommend(`is not set, so a standby serves reads however far it lags. Set it to a limit such as "30s", or to "0s" for no limit`,
 				"shards", name, "max_lag_time")
@@ -47,19 +43,4 @@ func (c *Config) allowsStaleReads(s *Shard) bool {
 		}
 	}
 	return c.ShardUsesReadsMode(s, ReadsLagging)
-}
-
-// canChangePrimary reports whether the settings let more than one server become the shard's primary.
-func (s *Shard) canChangePrimary() bool {
-	if len(s.Hosts) == 0 {
-		return s.listsHosts()
-	}
-	hostsWith := map[Role]int{}
-	for _, h := range s.Hosts {
-		hostsWith[h.Role]++
-	}
-	if hostsWith[RolePrimary] > 0 { // then only hosts with the role primary get writes
-		return hostsWith[RolePrimary] > 1
-	}
-	return hostsWith[RoleAuto] > 1
 }

@@ -5,13 +5,6 @@ import (
 	"testing"
 )
 
-func TestAdviceOnStateFile(t *testing.T) {
-	const shard = "[users.app]\npassword = 'p'\n[databases.app]\nshard = 'main'\n[shards.main]\n"
-	checkAdvice(t, shard+"hosts = ['a', 'b']", "[shards.main.state_file]")
-	checkAdvice(t, shard+"hosts = ['a', 'b']\nstate_file = ''", "[]")
-	checkAdvice(t, shard+"hosts = ['a']", "[]")
-}
-
 func TestAdviceOnLag(t *testing.T) {
 	const (
 		shard    = "[users.app]\npassword = 'p'\n[shards.main]\nhosts = ['a', { addr = 'b', role = 'replica' }]\n"

@@ -43,7 +43,10 @@ func TestFleetWarnings(t *testing.T) {
 	for _, c := range []struct {
 		fleet, shard string
 		warned       bool
-	}{{"", "", true}, {"fleet_size = 3", "", false}, {"", "state_file = 'a.state'", false}, {"join = ['10.0.0.2:7946']", "", false}} {
+	}{
+		{"", "state_file = ''", true}, {"", "", false}, {"", "state_file = 'a.state'", false},
+		{"fleet_size = 3", "state_file = ''", false}, {"join = ['10.0.0.2:7946']", "state_file = ''", false},
+	} {
 		cfg, err := Parse("fencepost.toml", []byte(strings.Replace(fleetRest, "[databases", c.shard+"\n[databases", 1)+"\n[fleet]\nname = 'f'\nmember = 'm'\npeer_id = 1\nbind = '127.0.0.1:7946'\n"+c.fleet))
 		if err != nil {
 			t.Fatal(err)

@@ -26,6 +26,7 @@ func (r *reader) validateShard(c *Config, s *Shard) {
 			r.problem("must be set together with monitor_user: it is the password of that user", nil, at("monitor_password")...)
 		}
 	}
+	s.hasStateFileKey = r.has(at("state_file")...)
 	if s.StateFile != "" && r.sound(at("state_file")...) {
 		r.validateStateFile(c, s, at("state_file"))
 	}

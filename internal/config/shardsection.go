@@ -32,10 +32,13 @@ type Shard struct {
 	// How often the monitors check each host. They check more often when the primary may have changed. While clients are active,
 	// they usually check standbys every 80 ms, so that a promotion is noticed quickly.
 	RoleCheckInterval time.Duration `key:"role_check_interval" default:"1s" min:"10ms" max:"1h" reload:"yes" compare:"none"`
-	// File in which Fencepost saves the cluster's system identifier and highest timeline. Set it in production: it keeps a
-	// restarted Fencepost from writing to the old primary of an earlier failover. Each shard needs its own file. The path is
+	// File in which Fencepost saves the cluster's system identifier and highest timeline. It keeps a restarted Fencepost from
+	// writing to the old primary of an earlier failover. If unset, Fencepost chooses a file in a directory such as
+	// /var/lib/fencepost or ~/.local/state/fencepost, as docs/settings.md describes. Each shard needs its own file. The path is
 	// relative to the settings file. "" saves nothing.
-	StateFile string `key:"state_file" default:"" reload:"yes" compare:"none"`
+	StateFile string `key:"state_file" example:"/var/lib/fencepost/main.state" reload:"yes" compare:"none"`
+	// hasStateFileKey tells an empty state_file, which turns the file off, from a missing one.
+	hasStateFileKey bool
 
 	// How long a successful check of the primary remains valid. Without a newer one, Fencepost checks each server connection
 	// before a client writes to it. It must be at least twice role_check_interval.
@@ -122,6 +125,11 @@ func DefaultShard(name string) *Shard {
 
 // IsMonitored reports whether monitors check the roles of the shard's hosts. It is false if the hosts have the role "any".
 func (s *Shard) IsMonitored() bool { return len(s.Hosts) == 0 || s.Hosts[0].Role != RoleAny }
+
+// UsesDefaultStateFile reports whether the shard follows a primary, and its settings leave the choice of the state file to the process.
+func (s *Shard) UsesDefaultStateFile() bool {
+	return s.StateFile == "" && !s.hasStateFileKey && s.IsMonitored() && !s.hasOnlyReplicas()
+}
 
 // hasOnlyReplicas reports whether no host can ever be the primary.
 func (s *Shard) hasOnlyReplicas() bool {

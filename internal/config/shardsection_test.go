@@ -55,7 +55,8 @@ func TestEveryShardSetting(t *testing.T) {
 	}
 	want := Shard{
 		"main", []Host{{Addr: "a:5432", Role: RoleAuto}, {Addr: "b:5432", Role: RoleAuto}, {Addr: "c:1", Role: RolePrimary}, {Addr: "/d:5432", Role: RoleReplica}},
-		"m", NewSecret("pw"), "d", 100 * time.Millisecond, "/etc/fencepost/main.state", 200 * time.Millisecond, math.MaxUint64, TwoWritersRefuse, PromotionFollow,
+		"m", NewSecret("pw"), "d", 100 * time.Millisecond, "/etc/fencepost/main.state", true,
+		200 * time.Millisecond, math.MaxUint64, TwoWritersRefuse, PromotionFollow,
 		time.Second, 0.25, 2 * time.Second, FailoverRefuse, 3, 4,
 		[]Source{{URL: "repmgr://a", Manager: Repmgr, Endpoints: []string{"a:5432"}, Options: map[string][]string{}}}, SourceHint, 5 * time.Second,
 		BalanceRandom, 5 * time.Second, 16 << 20, "disable", "/etc/fencepost/root.crt", "/l", "/c", "/k",

@@ -21,8 +21,8 @@ func (c *Config) Mistakes() error {
 // warnOfFleet names the safeguards that cannot work because a member does not know that there are others.
 func (r *reader) warnOfFleet(c *Config) {
 	if f := c.Fleet; f != nil && len(f.Join) == 0 && f.Size <= 1 && !c.anyStateFile() {
-		r.warn("is empty, fleet_size is 1 and no shard has a state_file: after a restart this member does not know that it has a fleet, "+
-			"and allows writes before the others can tell it of a failover. Set fleet_size, and a state_file for each shard", nil, "fleet", "join")
+		r.warn("is empty, fleet_size is 1 and no shard has a state file: after a restart this member does not know that it has a fleet, "+
+			"and allows writes before the others can tell it of a failover. Set fleet_size", nil, "fleet", "join")
 	}
 	if c.Fleet != nil && c.Fleet.Isolated == IsolatedFence && c.Fleet.Size <= 1 {
 		r.warn("has no effect while fleet_size is 1 and this member has met no other since its start. Set fleet_size to the number of members", nil, "fleet", "isolated")
@@ -31,7 +31,7 @@ func (r *reader) warnOfFleet(c *Config) {
 
 func (c *Config) anyStateFile() bool {
 	for _, s := range c.Shards {
-		if s.StateFile != "" {
+		if s.StateFile != "" || s.UsesDefaultStateFile() {
 			return true
 		}
 	}

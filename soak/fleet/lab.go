@@ -44,7 +44,7 @@ type Config struct {
 	Peers    bool          // cancels by [peers]; with Alone
 	Lines    []string      // of [fencepost], besides
 	Fleet    []string      // of [fleet], besides
-	State    bool          // members have state files, and the first one has nobody to join by
+	State    bool          // members have their state files at Lab.StateFile, and the first one has nobody to join by
 	Follows  bool          // on_promotion = "follow", for a failover that leaves the old primary running
 	Network  network.Kind  // "": of ports
 	Pace     time.Duration // from one transaction of a client of Write to its next; 0: 2 ms

@@ -42,6 +42,7 @@ func Run(ctx context.Context, cfg *config.Config, out io.Writer) (isSound bool, 
 	for _, name := range slices.Sorted(maps.Keys(cfg.Shards)) {
 		unfit = cmp.Or(r.checkShard(ctx, cfg, cfg.Shards[name], tested), unfit)
 	}
+	r.checkDefaultStateFiles(ctx, cfg)
 	r.checkJoinAddresses(ctx, cfg.Fleet)
 	r.checkCapacity(cfg, serverCapacities(attempts))
 	r.checkCertificates(ctx, &cfg.Fencepost)
@@ -51,6 +52,16 @@ func Run(ctx context.Context, cfg *config.Config, out io.Writer) (isSound bool, 
 
 func filter[T any](all []T, wanted func(T) bool) []T {
 	return slices.DeleteFunc(slices.Clone(all), func(one T) bool { return !wanted(one) })
+}
+
+// checkDefaultStateFiles warns if the shards that name no state_file would get none that lasts.
+func (r *report) checkDefaultStateFiles(ctx context.Context, cfg *config.Config) {
+	if !slices.ContainsFunc(slices.Collect(maps.Values(cfg.Shards)), (*config.Shard).UsesDefaultStateFile) {
+		return
+	}
+	if err := statefile.CheckDefaults(ctx, cfg.Fencepost.Logfile); err != nil {
+		r.warn("state files", "%v, so Fencepost would forget failovers. %s", err, statefile.HintForDefaults)
+	}
 }
 
 // checkShard reports the findings about one shard. It returns an error if the shard would get no primary.

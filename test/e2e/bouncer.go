@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"fencepost/soak/rig/product"
 )
 
 // Bouncer is a pooler that runs from a pgbouncer.ini, with a database of its own. $DIR, $PORT, $PGPORT, $DB and $PG in its files
@@ -75,8 +77,9 @@ func (b *Bouncer) Start(socket *os.File, flags ...string) *exec.Cmd {
 		argv = b.Zone.run(argv...)
 	}
 	c := exec.Command(argv[0], argv[1:]...)
+	c.Env = append(os.Environ(), product.StateIn(filepath.Join(b.Dir, "state-files")))
 	if c.Dir = b.Dir; socket != nil {
-		c.ExtraFiles, c.Env = []*os.File{socket}, append(os.Environ(), "LISTEN_FDS=1")
+		c.ExtraFiles, c.Env = []*os.File{socket}, append(c.Env, "LISTEN_FDS=1")
 	}
 	Must(b.T, c.Start())
 	b.T.Cleanup(func() {

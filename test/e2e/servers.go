@@ -66,6 +66,9 @@ func runTests(m *testing.M) int {
 	defer os.RemoveAll(dir)
 	WorkDir = dir
 	defer stopServers()
+	// A process that a test starts without a state folder of its own must stay out of the user's.
+	_ = os.Unsetenv("STATE_DIRECTORY")
+	_ = os.Setenv("XDG_STATE_HOME", dir)
 	_ = os.Unsetenv("GOGC") // make sets it for this process; Fencepost chooses its own
 	// Debian's /usr/bin/psql and pgbench are a Perl script that looks for these.
 	if found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/pgbench"); len(found) > 0 {

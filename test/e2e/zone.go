@@ -52,6 +52,9 @@ func (z *Zone) around(command func(argv ...string) []string) func(argv ...string
 	return func(argv ...string) []string { return z.run(command(argv...)...) }
 }
 
+// Command returns the arguments that run a program with the zone's names.
+func (z *Zone) Command(argv ...string) []string { return z.run(argv...) }
+
 // Lead has a name lead to a server.
 func (z *Zone) Lead(name string, n *pgcluster.Node) {
 	z.Names[name] = z.IP(n)

@@ -18,7 +18,7 @@ var shardMetrics = []struct {
 }{
 	{"epoch", "A number that increases when the primary changes or is demoted. It also increases when fencepost_shard_floor_timeline changes.", metrics.Gauge, func(r *shard.Row) float64 { return float64(r.View.Epoch) }},
 	{"floor_timeline", "A server on a timeline below this one gets no writes. A promotion raises the value. It is 0 until Fencepost has seen a timeline.", metrics.Gauge, func(r *shard.Row) float64 { return float64(r.Floor.Timeline) }},
-	{"generation", "Times the console command FORGET has run for the shard. Unlike fencepost_shard_forgets_total, it survives a restart if state_file is set.", metrics.Gauge, func(r *shard.Row) float64 { return float64(r.Floor.Generation) }},
+	{"generation", "Times the console command FORGET has run for the shard. Unlike fencepost_shard_forgets_total, it survives a restart.", metrics.Gauge, func(r *shard.Row) float64 { return float64(r.Floor.Generation) }},
 	{"doubt", "1 while the primary may have changed, so that server connections are checked before writes.", metrics.Gauge, func(r *shard.Row) float64 { return boolToFloat(r.Doubt != "") }},
 	{"primary_missing", "1 while no host gets writes; always 0 for a shard that has only replicas.", metrics.Gauge, func(r *shard.Row) float64 {
 		return boolToFloat(r.View.Elected == "" && !diagnosis.AllHostsConfiguredAsReplicas(r))

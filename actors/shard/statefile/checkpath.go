@@ -9,8 +9,6 @@ import (
 	"os"
 	"path/filepath"
 
-	"golang.org/x/sys/unix"
-
 	"fencepost/internal/guard"
 )
 
@@ -19,16 +17,28 @@ func CheckPath(ctx context.Context, path string) error {
 	if path == "" {
 		return nil
 	}
+	return checkInTime(ctx, path, func() error { return checkUsable(path) })
+}
+
+// HintForDefaults says what to do about an error of CheckDefaults, or about Defaults.Problem.
+const HintForDefaults = "Let Fencepost's user write to " + ServiceDir + ", or set XDG_STATE_HOME to a directory that lasts."
+
+// CheckDefaults returns an error if the current user's default state files would not outlast a reboot. logfile is the setting of that name.
+func CheckDefaults(ctx context.Context, logfile string) error {
+	return checkInTime(ctx, "the directory for state files", func() error { return findFolders(logfile).problem })
+}
+
+func checkInTime(ctx context.Context, subject string, check func() error) error {
 	ctx, cancel := context.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
 	// A call to a disk that hangs cannot be interrupted, so this goroutine may last as long as the process.
 	result := make(chan error, 1)
-	guard.Go(func(p *guard.Panic) { result <- p }, func() { result <- checkUsable(path) })
+	guard.Go(func(p *guard.Panic) { result <- p }, func() { result <- check() })
 	select {
 	case err := <-result:
 		return err
 	case <-ctx.Done():
-		return fmt.Errorf("the disk with %s does not respond", path)
+		return fmt.Errorf("the disk with %s does not respond", subject)
 	}
 }
 
@@ -42,11 +52,7 @@ func checkUsable(path string) error {
 		return err
 	}
 	// The file is replaced by a rename, so only its directory has to be writable.
-	dir := filepath.Dir(path)
-	if err := unix.Access(dir, unix.W_OK|unix.X_OK); err != nil {
-		return fmt.Errorf("write to %s: %w", dir, err)
-	}
-	return nil
+	return checkWritable(filepath.Dir(path))
 }
 
 // checkReplaceable returns an error if path holds something other than a state file. That keeps a mistake in state_file from destroying

@@ -6,6 +6,8 @@
 //	<state_file>.notice   the webhook's last notice
 //	<state_file>.lost     the failovers that may have lost commits
 //	<state_file>.lock     empty
+//	<state_file>.owner    only beside a default state file: its process, its shard and its hosts (owner.go)
+//	<state_file>.inuse    only beside a default state file: empty, and locked while its process runs
 //	<state_file>.primary  the last primary, as releases 0.3.0 to 0.7.0 stored it; Load reads it, and Save removes it
 package statefile
 

@@ -172,7 +172,7 @@ func TestAdviceNamesTheKeysOfTheINI(t *testing.T) {
 	for _, advice := range mustLoad(t, "host=a,b target_session_attrs=prefer-standby", monitorLogin).Advice() {
 		got = append(got, advice.At+" "+advice.Key)
 	}
-	if want := "[p.ini:2 max_lag_time p.ini:2 state_file]"; fmt.Sprint(got) != want {
+	if want := "[p.ini:2 max_lag_time]"; fmt.Sprint(got) != want {
 		t.Errorf("advice on %v, want %s", got, want)
 	}
 }

@@ -70,7 +70,8 @@ func (l *lab) startTraced() (*product.Fencepost, *program.Process) {
 	config = underValgrind(config, "--tool=lackey", "--basic-counts=no", "--trace-mem=yes")
 	f := try.Get(product.Lay(config))
 	argv := config.Run(l.program, "serve", "-c", f.File)
-	return f, try.Get(program.Start(program.Command{Name: f.Name, Argv: argv, Env: config.Env, Log: f.LogFile()}))
+	env := append(config.Env, product.StateIn(config.Dir))
+	return f, try.Get(program.Start(program.Command{Name: f.Name, Argv: argv, Env: env, Log: f.LogFile()}))
 }
 
 // steadyFootprint returns what all traced transactions have in common. It samples each request separately, because a whole transaction

@@ -72,7 +72,17 @@ const (
 	drainLimit = 8 * time.Second
 )
 
-// Lay writes the settings.
+const stateVariable = "STATE_DIRECTORY="
+
+// StateIn is the environment variable that makes a process keep its default state files in dir, and look for them nowhere else.
+func StateIn(dir string) string {
+	if absolute, err := filepath.Abs(dir); err == nil { // The process ignores a relative path.
+		dir = absolute
+	}
+	return stateVariable + dir
+}
+
+// Lay writes the settings. Unless Config.Env has STATE_DIRECTORY, the process gets a folder of its own in Config.Dir for its state files.
 func Lay(c Config) (*Fencepost, error) {
 	c.Name = cmp.Or(c.Name, "fencepost")
 	if c.Args == nil {
@@ -83,6 +93,9 @@ func Lay(c Config) (*Fencepost, error) {
 	}
 	if c.Env == nil {
 		c.Env = program.Environ("PG", "GOGC")
+	}
+	if !slices.ContainsFunc(c.Env, func(kv string) bool { return strings.HasPrefix(kv, stateVariable) }) {
+		c.Env = append(slices.Clone(c.Env), StateIn(filepath.Join(c.Dir, c.Name+"-state")))
 	}
 	if c.Text != "" {
 		c.Settings = Settings{}

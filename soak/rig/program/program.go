@@ -110,8 +110,10 @@ func Folder(parent, name string, as *syscall.Credential) (_ string, err error) {
 	return dir, Give(dir, as)
 }
 
-// Environ is our environment without the variables whose names begin with any of these.
+// Environ is our environment without the variables whose names begin with any of these. It never has the STATE_DIRECTORY of a service that
+// we run in.
 func Environ(without ...string) []string {
+	without = append(slices.Clone(without), "STATE_DIRECTORY=")
 	return slices.DeleteFunc(os.Environ(), func(kv string) bool {
 		return slices.ContainsFunc(without, func(start string) bool { return strings.HasPrefix(kv, start) })
 	})

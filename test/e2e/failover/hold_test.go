@@ -14,6 +14,9 @@ import (
 	. "fencepost/test/e2e"
 )
 
+// noStateFile is for tests of what one process tells another, which a state file would make pass anyway.
+const noStateFile = `state_file = ""`
+
 // stateFile is the setting for a state file that lives as long as the test.
 func stateFile(t *testing.T) string {
 	return fmt.Sprintf("state_file = %q", filepath.Join(t.TempDir(), "main.state"))

@@ -35,6 +35,8 @@ func hooked(t *testing.T, stateFile bool) (g *Group, dir string) {
 	shard := []string{FollowPromotions, `sources = [{ url = "webhook", secret = "` + hookSecret + `" }]`, `source_ttl = "1h"`, `failover_policy = "refuse"`, `evidence_ttl = "1m"`}
 	if stateFile {
 		shard = append(shard, fmt.Sprintf("state_file = %q", filepath.Join(dir, "main.state")))
+	} else {
+		shard = append(shard, noStateFile)
 	}
 	return NewGroup(t, Front{Standbys: 1, Shard: shard, Lines: lines}), dir
 }

@@ -63,9 +63,9 @@ func TestUpgradeKeepsForget(t *testing.T) {
 				oldProgram, _ = ReleasedProgram(t)
 			}
 			hasStateFile := variant == "state file" || variant == "last release"
-			var shard []string
+			shard := []string{noStateFile}
 			if hasStateFile {
-				shard = append(shard, stateFile(t))
+				shard = []string{stateFile(t)}
 			}
 			u := newHeldUpgrade(t, oldProgram, shard...)
 			if variant == "frozen" {
@@ -88,7 +88,7 @@ func TestUpgradeKeepsForget(t *testing.T) {
 
 func TestUpgradeKeepsAccept(t *testing.T) {
 	t.Parallel()
-	u := newHeldUpgrade(t, "")
+	u := newHeldUpgrade(t, "", noStateFile)
 	u.Command("ACCEPT main")
 	u.By("a write of the old process", u.copied)(u.client.Where(true))
 }
@@ -125,7 +125,7 @@ func bringBackDeposed(g *Group) (deposed *pgcluster.Node) {
 func TestUpgradeWithoutStateFileKeepsTheFailover(t *testing.T) {
 	t.Parallel()
 	_, lines := upgradable(t)
-	g := NewGroup(t, Front{Standbys: 1, Lines: lines})
+	g := NewGroup(t, Front{Standbys: 1, Shard: []string{noStateFile}, Lines: lines})
 	deposed := bringBackDeposed(g)
 	second, log := successor(g, g.Pooler.Process(), g.Pooler.LogFile())
 	<-g.Pooler.Process().Done()

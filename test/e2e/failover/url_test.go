@@ -33,7 +33,8 @@ type urlPooler struct {
 
 // bareEnvironment has none of libpq's variables. It keeps those of make cover and make mutants.
 func bareEnvironment(home string) []string {
-	return []string{"HOME=" + home, "XDG_STATE_HOME=" + home, "GOCOVERDIR=" + os.Getenv("GOCOVERDIR"), "MUTANTS=" + os.Getenv("MUTANTS")}
+	return []string{"HOME=" + home, "XDG_STATE_HOME=" + home, "STATE_DIRECTORY=",
+		"GOCOVERDIR=" + os.Getenv("GOCOVERDIR"), "MUTANTS=" + os.Getenv("MUTANTS")}
 }
 
 // layURLPooler prepares fencepost serve with these arguments, on a free port that has another free one after it.

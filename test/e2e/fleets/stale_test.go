@@ -7,6 +7,7 @@ import (
 	"fencepost/soak/fleet"
 	"fencepost/soak/rig/pgcluster"
 	"fencepost/soak/rig/poll"
+	"fencepost/soak/rig/product"
 	. "fencepost/test/e2e"
 )
 
@@ -49,7 +50,8 @@ func TestStaleCopyWaitsAtEveryMember(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			ctx := t.Context()
-			l := StartFleet(t, fleet.Config{Members: 2, Follows: true, Programs: programs, Lines: LoginWait})
+			l := StartFleet(t, fleet.Config{Members: 2, Follows: true, Programs: programs, Lines: LoginWait,
+				Change: Sharded(product.Section{"state_file": ""})})
 			primary, copied, restarted := l.Servers[0], l.Servers[1], l.Members[0]
 			allShow := func(column, part string) {
 				t.Helper()
