@@ -272,7 +272,7 @@ func TestHintAfterARestartBeginsWithTheSafeStep(t *testing.T) {
 				s.Election.SystemID = cluster
 			}
 			inPlace(t, s, func(p *place) {
-				p.run(3*time.Second, func() { p.probed(primary(hostB, 2), standby(hostC)) })
+				p.run(3*time.Second, func() { p.probed(standby(hostA), primary(hostB, 2), standby(hostC)) })
 				p.wantElected(hostB)
 				p.reopen()
 				p.run(3*time.Second, func() { c.finds(p) })
@@ -313,7 +313,7 @@ func TestPrimaryIsRecognisedAtAnotherAddress(t *testing.T) {
 					try.Must(t, os.WriteFile(s.StateFile+".record", regexp.MustCompile(`,"started":"\d+"`).ReplaceAll(text, nil), 0o600))
 				}
 				p.reopen()
-				p.run(3*time.Second, func() { p.probed(c.answer()) })
+				p.run(s.Election.UnhealthyAfter+time.Second, func() { p.probed(c.answer()) })
 				p.wantElected(c.want)
 			})
 		})

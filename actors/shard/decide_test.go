@@ -90,7 +90,11 @@ func TestShardStart(t *testing.T) {
 func TestShardStartWithoutAStandby(t *testing.T) {
 	inPlace(t, settings(hostA, hostB), func(p *place) {
 		p.probed(primary(hostA, 1))
-		p.pass(990 * time.Millisecond)
+		for range 9 {
+			p.pass(1100 * time.Millisecond)
+			p.probed(primary(hostA, 1))
+		}
+		p.pass(90 * time.Millisecond)
 		p.wantElected("")
 		p.pass(20 * time.Millisecond)
 		p.wantElected(hostA) // by the actor's own timer

@@ -79,6 +79,11 @@ func (e explainer) hint(rows []election.HostRow) (string, HintTopic) {
 		return twoWritersHint(rows), ""
 	case e.election.WriteHoldStatus().Candidate != "":
 		return e.holdHint(e.election.WriteHoldStatus()), HintOfHold
+	case e.election.UnseenLeader() != "":
+		return fmt.Sprintf("The cluster manager has made %s the primary, and Fencepost cannot use that server. Add it to hosts if it is missing there, "+
+			`or check the network connection to it. If the manager is wrong, correct it, or set source_policy = "hint" and RELOAD.`, e.election.UnseenLeader()), ""
+	case e.election.WhyFirstElectionWaits() != "":
+		return e.election.WhyFirstElectionWaits() + ". Writes wait until it has, and for unhealthy_after at most.", ""
 	case missing(v, rows):
 		return fmt.Sprintf("Another member sees timeline %d at a host that this member does not list. Add %s to hosts and RELOAD. "+
 			"If that server is gone for good, run FORGET %s on the admin console."+forgetWarning, v.Floor.Timeline, v.Claim.Host, e.shard), HintOfOthersPrimary

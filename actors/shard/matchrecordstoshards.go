@@ -25,6 +25,8 @@ type SharedRecord struct {
 	Servers   []string          `json:"servers"`
 	Addresses []string          `json:"addresses"`
 	Record    shardstate.Record `json:"record"`
+	// LacksPrimary is set while the shard sends writes to no server. It then does not vouch for the primary in Record.
+	LacksPrimary bool `json:"lacks_primary,omitempty"`
 	// pendingLoads are the unfinished loads of state files, whose results Record still lacks.
 	pendingLoads []*stateFileOp
 	// unjudgedClaims are the other members' claims that Record lacks because it names no cluster yet. The fleet files claims under the
@@ -46,6 +48,7 @@ func (s *Shard) SharedRecord() SharedRecord {
 	defer s.mu.Unlock()
 	k := s.knowledge
 	k.Shard = s.Name
+	k.LacksPrimary = s.View().Elected == ""
 	if names := s.names.Load(); names != nil {
 		k.Addresses = slices.Sorted(maps.Keys(*names))
 	}
@@ -113,6 +116,7 @@ func (s *Shard) InheritRecord(r shardstate.Record) {
 // file loads and the unjudged claims of the earlier shards for which IsSameShard is true.
 func (s *Shard) InheritMatchingRecords(earlier []SharedRecord) {
 	own := s.SharedRecord()
+	s.predecessors = append(s.predecessors, primariesOf(earlier)...)
 	for _, other := range earlier {
 		if own.IsSameShard(other) {
 			s.addPendingLoads(other.pendingLoads...)

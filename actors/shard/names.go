@@ -262,7 +262,7 @@ func (a *decider) unresolved(now time.Time, m *monitor.Unresolved) {
 		if m.Slow {
 			why = "its name was not resolved in time"
 		}
-		a.elect(now, now, election.Failed{Host: role.Host(m.Name), Why: why, At: now})
+		a.elect(now, now, election.Failed{Host: role.Host(m.Name), Why: why, At: now, HasNoAddress: !m.Slow})
 	}
 }
 

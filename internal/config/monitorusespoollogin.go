@@ -59,4 +59,4 @@ func (c *Config) poolLoginForMonitors(shard *Shard) (user string, password Secre
 
 // lacksMonitorLoginRule is the warning for a shard whose monitors must borrow a client's login.
 const lacksMonitorLoginRule = "is not set, and no user has a plaintext password. Until a client has logged in, Fencepost cannot check " +
-	"the servers, so the first writes after a start may reach an old primary. Add monitor_user, and monitor_password if the servers ask for one"
+	"the servers. Add monitor_user, and monitor_password if the servers ask for one"

@@ -59,7 +59,8 @@ type Shard struct {
 	// state becomes "unhealthy": connections stay open, but each is checked before a write. In the rare case that a second
 	// server is writable on the primary's own timeline (see on_two_writers), Fencepost may then switch to that server. If a
 	// standby is silent for this long, and does not answer a new connection either, Fencepost closes its connections to that
-	// standby. The value must be at least twice role_check_interval.
+	// standby. After a start, writes wait this long at most for a silent host, which may have been promoted. The value must be
+	// at least twice role_check_interval.
 	UnhealthyAfter time.Duration `group:"Failover" key:"unhealthy_after" default:"10s" min:"20ms" max:"8760h" reload:"yes" compare:"behaviour"`
 	// Fraction of the connections to an unreachable primary that must be lost before Fencepost gives up on that server. It then
 	// closes the rest, and the shard's state becomes "failover". For example, if 100 connections were open when the shard became
@@ -91,7 +92,7 @@ type Shard struct {
 	SourcePolicy SourcePolicy `key:"source_policy" default:"obey" reload:"yes" compare:"data"`
 	// How long the last report of an unreachable cluster manager remains valid. It also limits the outage that a wrong report
 	// can cause. If a server is writable, but the manager's reports have kept Fencepost from writing to it for this long,
-	// Fencepost overrules the manager and uses that server.
+	// Fencepost overrules the manager and uses that server. It does not overrule a failover to a server that it cannot check.
 	SourceTTL time.Duration `key:"source_ttl" default:"30s" min:"2s" max:"1h" reload:"yes" compare:"data"`
 
 	// How reads are spread over the standbys: "least_waiting" (the one with the fewest waiting clients), "round_robin" or

@@ -25,7 +25,7 @@ func TestLiars(t *testing.T) {
 		return fmt.Sprintf(`{"members": [{"name": "x", "role": "leader", "host": "127.0.0.1", "port": %d}]%s}`, port, more)
 	}
 	truth, standby := leader(c.Nodes[0].Port, ""), leader(c.Nodes[1].Port, "")
-	const obeyed = 5 // the first lies cannot be told from the truth
+	const obeyed = 6 // the first lies cannot be told from the truth
 	for i, lie := range strings.Fields("standby vacancy switchover flapping death unknown foreign older half endless redirect") {
 		t.Run(lie, func(t *testing.T) {
 			r := newRig(t)
@@ -45,6 +45,8 @@ func TestLiars(t *testing.T) {
 					pages["/cluster"] = leader(c.Nodes[0].Port, `, "scheduled_switchover": {"from": "x", "at": "`+time.Now().Format(time.RFC3339)+`"}`)
 				case lie == "death" && since > time.Second:
 					panic(http.ErrAbortHandler)
+				case lie == "unknown" && since > ttl: // The servers cannot disprove this lie, so it stops writes for as long as it lasts.
+					pages["/cluster"] = truth
 				case lie == "unknown":
 					pages["/cluster"] = leader(1, "")
 				case lie == "foreign":

@@ -99,6 +99,9 @@ func (m *Machine) static() bool {
 // elect is the one writer of elected: a host, or nil for none, and why.
 func (m *Machine) elect(h *host, why string) {
 	m.elected = h
+	if h != nil {
+		m.first = firstElection{}
+	}
 	m.seats.take(m.now, m.cfg.SeatTTL(), h)
 	m.reasons = append(m.reasons, why)
 }
@@ -199,7 +202,7 @@ func (m *Machine) silent(h *host) bool {
 func (m *Machine) choose() {
 	proven := m.proven(nil)
 	if rivals := m.stillThere(proven); !oneServer(rivals) {
-		if h := m.favourite(proven, rivals); h != nil && m.cfg.TwoWriters == Sitting {
+		if h := m.favourite(proven, rivals); h != nil && m.cfg.TwoWriters == Sitting && m.awaitedRival(h) == nil {
 			m.seat(h)
 		}
 		m.settleConflict(rivals)
@@ -213,7 +216,7 @@ func (m *Machine) choose() {
 	if !oneServer(proven) {
 		proven = nil
 	}
-	if h := m.route.choose(m, proven); h != nil && !m.seats.bars(m.now, m.cfg.SeatTTL(), h) {
+	if h := m.route.choose(m, proven); h != nil && !m.seats.bars(m.now, m.cfg.SeatTTL(), h) && m.awaitedRival(h) == nil {
 		m.seat(h)
 	}
 }

@@ -18,13 +18,17 @@
 // that is elected anew must be proven, or in doubt by no more than lateness or a hint; who is elected stays through any
 // doubt. Doubt takes nothing away, but every write grant then needs a fence, and each fence is evidence.
 //
+// After a start or a standstill, a writable server also waits up to unhealthy_after for hosts that may have been promoted, unless somebody
+// vouches for it (firstelection.go).
+//
 // A server with several addresses is elected at the one that it had last; if that refuses connects, the others wait first_wait for it (stickyaddress.go).
 //
 // Connections to one address may end at different servers. The newest one is believed: an answer on an older one that shows
 // another writer, or another server in another role, is no evidence.
 //
 // A shard's only server counts as writable once it has been read-only for unhealthy_after. So does a primary whose other hosts are all its
-// standbys, once it has been read-only for query_wait_timeout, unless a switchover is announced (toleratereadonlyprimary.go).
+// standbys, once it has been read-only for query_wait_timeout, unless a switchover is announced (toleratereadonlyprimary.go). A primary that
+// was served in this way contests a promotion as a writable one does.
 //
 // The identifier is what all hosts that answer agree on. While they disagree nobody is elected.
 //
@@ -124,6 +128,7 @@ type Machine struct {
 	route      stickyAddress
 	lineage    primaryLineage
 	sources    *Sources
+	first      firstElection
 
 	contest   promotionhold.PendingPromotion
 	described promotionhold.ShardSnapshot // see shard
@@ -167,6 +172,7 @@ const WhyStarted = "started"
 // New starts an election that has learnt a record, as by Learnt. The effects of that come with those of the first Step.
 func New(now time.Time, cfg Config, hosts []HostConfig, record shardstate.Record, last Last) *Machine {
 	m := &Machine{cfg: cfg, view: last.View, now: now, sources: &Sources{}, started: now, askingSince: now}
+	m.first.isPending = true
 	// A shard that replaces another gets the answers on that one's connections, which may have been asked for before a FORGET.
 	m.began = shardstate.ToProcessClock(now, record.ForgetAt)
 	if m.view.Since.IsZero() {
@@ -212,6 +218,7 @@ func (m *Machine) Step(now time.Time, ev Event) []Effect {
 	m.settle()
 	m.apply(ev)
 	m.settle()
+	m.recordReadOnlyService()
 	m.updateRecord()
 	effects := m.effects
 	m.effects = nil
@@ -240,6 +247,8 @@ func (m *Machine) apply(ev Event) {
 		m.on(e.Host, "failure", func(h *host) {
 			mayStillAnswer := m.now.Before(m.retryUntil) || e.IsRejection && m.now.Before(m.waitUntil)
 			h.wasProbed = h.wasProbed || !mayStillAnswer
+			h.isPortClosed = false
+			h.hasNoAddress = e.HasNoAddress
 			h.unansweredAt = m.at(e.At)
 			h.markUnreachable(m.at(e.At))
 			h.rec.Fail(m.at(e.At), e.Why)
@@ -265,6 +274,10 @@ func (m *Machine) apply(ev Event) {
 		}
 	case Seat:
 		m.seats.learn(e, m.elected)
+	case Vouched:
+		m.first.predecessors = append(m.first.predecessors, e)
+	case PeerServesReadOnly:
+		m.recordReadOnlyServiceOfPeer(e)
 	case LacksCommits:
 		m.handleLacksCommits(e)
 	case PeerObjects:

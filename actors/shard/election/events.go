@@ -50,6 +50,8 @@ type (
 		// IsRejection says that the server runs, and has refused the monitor's login. The first election goes on waiting for it,
 		// because a pool's login may still show that it was promoted.
 		IsRejection bool
+		// HasNoAddress says that the name server has answered, and knows no address for the host's name.
+		HasNoAddress bool
 	}
 	// Heard says that the host sent something on any connection.
 	Heard struct {
@@ -111,6 +113,16 @@ type (
 		Member   string
 		Cluster  uint64
 		Reason   string
+	}
+	// Vouched is the primary of a running shard or process that this one takes over from. At is when that one last saw it.
+	Vouched struct {
+		Primary shardstate.ElectedPrimary
+		At      time.Time
+	}
+	// PeerServesReadOnly says that another member sends its clients to a primary that is read-only by its own settings.
+	PeerServesReadOnly struct {
+		SystemID uint64
+		Timeline uint32
 	}
 	// LacksCommits says that the server of an answer lacks commits of the last primary from well before it left recovery. It comes before
 	// the Observed with that answer. Since is about when the first of them was made.
@@ -180,6 +192,14 @@ func (Consult) event()      {}
 func (Told) event()         {}
 func (SourceFailed) event() {}
 func (Tick) event()         {}
+
+func (Vouched) event()            {}
+func (PeerServesReadOnly) event() {}
+
+func (e Vouched) String() string { return fmt.Sprintf("vouched for %s", e.Primary.Host) }
+func (e PeerServesReadOnly) String() string {
+	return fmt.Sprintf("a member serves the read-only primary of timeline %d", e.Timeline)
+}
 
 func (e Observed) String() string { return "observed " + e.Observation.String() }
 func (e Late) String() string     { return fmt.Sprintf("late %s", e.Host) }

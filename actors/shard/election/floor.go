@@ -150,7 +150,7 @@ func (m *Machine) applyForget(e Forget) {
 // returnToOldPrimary carries out a FORGET after a promotion has been undone. It lowers the floor only to the old primary's timeline, and
 // keeps the system identifier, so that neither a still older primary nor another cluster gets a chance.
 func (m *Machine) returnToOldPrimary(old *host, at time.Time, why string) {
-	timeline := old.rec.Evidence().Timeline
+	timeline := m.holdServer(old).LastWritable.Timeline
 	kept := shardstate.ClusterState{SystemID: m.record.SystemID, Floor: shardstate.TimelineSighting{Timeline: timeline}, Primary: m.record.Primary}
 	m.record = m.record.ApplyForget(at)
 	m.record.ClusterState = kept

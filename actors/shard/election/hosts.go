@@ -43,6 +43,7 @@ type host struct {
 	HostConfig
 	rec            role.Record
 	wasProbed      bool               // a probe has finished or failed since the host was added and since the last Machine.askAnew
+	isPortClosed   bool               // its last attempt to connect was refused without a word from a server
 	leftDNS        bool               // its address has disappeared from DNS
 	lastIdentified role.Observation   // its last answer with a system identifier; Asked is zero if there was none
 	isForeign      bool               // its last answer with a system identifier came from another cluster
@@ -66,6 +67,7 @@ type durableHostState struct {
 	wasStandby    bool      // it has no timelines, and its last answer other than read-only was in recovery
 	wasPromoted   bool      // it has answered as writable after wasStandby was set
 	overtaking    rivalPromotion
+	hasNoAddress  bool // see Failed.HasNoAddress
 
 	promotionhold.HostHistory
 	sharedNameWithPrimary bool // one name has resolved to this host and to the primary at the same time

@@ -30,7 +30,9 @@ func newUpgrade(t *testing.T) *upgrade {
 func (u *upgrade) start(r shardstate.Record) *Machine {
 	cfg := Defaults()
 	cfg.OnPromotion, cfg.FirstWait = HoldOnPromotion, 0
-	return New(u.now, cfg, []HostConfig{{Host: "a"}, {Host: "b"}}, r, Last{})
+	m := New(u.now, cfg, []HostConfig{{Host: "a"}, {Host: "b"}}, r, Last{})
+	m.first = firstElection{} // These tests need processes that elect the only server which they can reach.
+	return m
 }
 
 func (u *upgrade) step(m *Machine, e Event) {

@@ -165,6 +165,10 @@ func (r *report) weigh(m *Machine) string {
 	}
 	if h := r.holder(m); h != nil {
 		r.floor, r.sitting, r.vacated, r.undated = m.effectiveFloor(), h.Host, false, false
+		r.recordLeader(m, h)
+		return ""
+	}
+	if r.namesUnseenLeader(m) {
 		return ""
 	}
 	if why := r.againstLeader(m); why != "" {

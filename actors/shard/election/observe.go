@@ -27,6 +27,7 @@ func (m *Machine) observed(o role.Observation) {
 			return
 		}
 		h.wasProbed = true
+		m.startFirstElectionTimer(o)
 		m.trackBannedServer(o)
 		believed, newer := h.flows.believes(o)
 		if !newer.Dialled.IsZero() {
@@ -109,7 +110,9 @@ func (m *Machine) refuseForeign(h *host, o role.Observation) {
 // refused demotes a host that refuses its reconnect right after a loss. A server that lets nobody in for another reason,
 // such as too many connections or a wrong password, is alive: that is no more than a failure.
 func (m *Machine) refused(h *host, e Refused) {
-	h.wasProbed = h.wasProbed || !m.now.Before(m.retryUntil)
+	mayBeOutdated := m.now.Before(m.retryUntil)
+	h.wasProbed = h.wasProbed || !mayBeOutdated
+	h.isPortClosed = e.Code == "" && !mayBeOutdated
 	h.markUnreachable(m.at(e.At))
 	switch {
 	case e.Code != "" && e.Code != pgerr.CannotConnectNow:
@@ -153,6 +156,7 @@ func (m *Machine) stoodStill(d time.Duration) {
 	m.hosts.keepNamed(named)
 	// The standstill itself makes probes time out, and a refusal may have lain in its socket since: such a failure must not hide a server that was promoted meanwhile.
 	m.retryUntil = m.waitUntil
+	m.first = firstElection{isPending: true}
 }
 
 // Waiting reports whether the first election, after a start or a standstill, still waits for a host or a source.
@@ -186,6 +190,7 @@ func (m *Machine) Next() time.Time {
 	if m.standing.isAwaitingFleetReport(m.now) {
 		add(m.standing.listenUntil)
 	}
+	add(m.first.deadline)
 	add(m.route.waitUntil)
 	add(m.lineage.move.settlesAt)
 	m.sources.next(add)

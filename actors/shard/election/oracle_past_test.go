@@ -76,7 +76,8 @@ func (o *oracle) tolerates(ob role.Observation, floor role.Floor) bool {
 	return !slices.ContainsFunc(o.list, func(c HostConfig) bool {
 		other := o.facts[c.Host]
 		last := other.last
-		if c.Host == ob.Host || last.SameServer(ob) || goesOn && !other.answered && o.waiting() {
+		isRejected := last.Verdict.OutOfRecovery() && o.copies.withdrawn[serverIDOf(last)]
+		if c.Host == ob.Host || last.SameServer(ob) || isRejected || goesOn && !other.answered && o.waiting() {
 			return false
 		}
 		isStandby := last.Verdict == role.InRecovery && last.SystemID == ob.SystemID && last.Timeline <= ob.Timeline

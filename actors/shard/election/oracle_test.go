@@ -33,6 +33,7 @@ type oracle struct {
 	served role.Observation // the evidence of the host elected last
 	detour time.Time        // since when that server is proven at another address alone; zero: it is not
 	copies *copies
+	first  firstFacts
 
 	started     time.Time // when the machine was made
 	listenUntil time.Time // how long a member that has missed a FORGET may wait for the others
@@ -49,6 +50,7 @@ type facts struct {
 	heard    time.Time
 	gone     bool
 	answered bool
+	isClosed bool               // its port refuses connections
 	dialled  []role.Observation // on connections of which that is known
 	last     role.Observation
 	pastFacts
@@ -76,6 +78,7 @@ func (o *oracle) restart(now time.Time, v View) {
 		}
 		f.doubted = append(f.doubted, now)
 		f.heard = now
+		o.first.hasElected = true
 	}
 }
 
@@ -168,8 +171,10 @@ func (o *oracle) took(now time.Time, ev Event) {
 		answered := x.answered || o.now.Sub(o.stood) >= o.cfg.FirstWait
 		x.fail(o.at(e.At))
 		x.answered = answered
+		x.isClosed = false
 	case Refused:
 		x := f(e.Host)
+		x.isClosed = e.Code == "" && o.now.Sub(o.stood) >= o.cfg.FirstWait
 		x.answered = true
 		if e.AfterLoss && (e.Code == "" || e.Code == pgerr.CannotConnectNow) {
 			x.negative = append(x.negative, o.at(e.At))
@@ -192,6 +197,7 @@ func (o *oracle) took(now time.Time, ev Event) {
 		o.hosts(e.List)
 	case StoodStill:
 		o.stood = o.now
+		o.first = firstFacts{}
 		before := maps.Clone(o.facts)
 		o.forget()
 		for h, x := range before { // what the hosts have said of their cluster stays
@@ -251,6 +257,9 @@ func (o *oracle) observed(f *facts, ob role.Observation) {
 	ob.Answered = known
 	f.answered = true
 	f.hear(known)
+	if o.first.answeredAt.IsZero() && ob.Verdict.OutOfRecovery() && o.facts[ob.Host] != nil {
+		o.first.answeredAt = o.now
+	}
 	o.copies.note(ob)
 	if f.outrun(ob) {
 		if ob.Verdict.OutOfRecovery() {
@@ -371,6 +380,7 @@ func (o *oracle) holds(m *Machine) error {
 	defer func() {
 		if v.Elected != "" {
 			o.served = v.Evidence
+			o.first.hasElected = true
 		}
 	}()
 	if err := o.copies.judge(m.Record().Bans.Values(), v); err != nil {
@@ -500,7 +510,7 @@ func (o *oracle) elected(v View, m *Machine) error {
 		return fmt.Errorf("%s was elected on evidence that expired", v.Elected)
 	case anew && since(f.failed, p.Asked):
 		return fmt.Errorf("%s was elected on evidence that failed", v.Elected)
-	case anew && o.waiting():
+	case anew && o.waiting(), anew && o.awaitsRival(p) && !o.mayBeVouchedFor(p):
 		return fmt.Errorf("%s was elected before all answered", v.Elected)
 	}
 	reason := o.expired(p.Asked) || since(f.doubted, p.Asked)
@@ -570,7 +580,7 @@ func (o *oracle) missed(v View) error {
 		return nil
 	}
 	f := o.facts[w[0]]
-	if p := f.latest(v.Floor.SystemID); o.barred(w[0], p) || o.mayBeOver(w[0], p) || o.copies.barred.find(p) != nil || o.outnumbered(v) {
+	if p := f.latest(v.Floor.SystemID); o.barred(w[0], p) || o.mayBeOver(w[0], p) || o.copies.barred.find(p) != nil || o.outnumbered(v) || o.awaitsRival(p) {
 		return nil
 	}
 	if p := f.latest(v.Floor.SystemID); !o.expired(p.Asked) && !since(f.doubted, p.Asked) && !since(f.late, p.Asked) {

@@ -55,6 +55,10 @@ func (m *Machine) holdSnapshot() *promotionhold.ShardSnapshot {
 func (m *Machine) holdServer(h *host) *promotionhold.Server {
 	writable := h.rec.Evidence()
 	hasStopped := h.rec.Strength(m.now, m.cfg.TTL) == role.Demoted || h.refusedAt.After(writable.Asked)
+	if m.isReplacedWhileServedReadOnly(h) {
+		writable = h.lastIdentified
+		hasStopped = h.refusedAt.After(writable.Asked)
+	}
 	heard := h.rec.Heard()
 	if heard.Before(m.askingSince) {
 		heard = m.askingSince // a host is not silent while this process does not probe it

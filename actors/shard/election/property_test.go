@@ -179,7 +179,7 @@ func (w *cluster) event() Event {
 	case n < 64:
 		return Refused{h, w.one(2), []string{"", pgerr.CannotConnectNow, pgerr.TooManyConnections}[w.rand.IntN(3)], at}
 	case n < 69:
-		return Failed{h, "failed", at, false}
+		return Failed{Host: h, Why: "failed", At: at}
 	case n < 76:
 		return Hint{h, "hint", at}
 	case n < 79:

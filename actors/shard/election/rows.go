@@ -97,6 +97,9 @@ func (m *Machine) Explain(now time.Time) (facts role.Facts) {
 	if o, ok := LatestObservation(m.FloorObservations()); ok && m.elected == nil && o.Verdict == role.InRecovery {
 		facts = append(facts, role.Fact{At: o.Asked, Why: describePromotion(o)})
 	}
+	if why := m.WhyFirstElectionWaits(); why != "" {
+		facts = append(facts, role.Fact{Why: why})
+	}
 	if len(m.conflict.Hosts) > 0 {
 		facts = append(facts, role.Fact{Why: "several servers are writable on one timeline (on_two_writers)"})
 	}

@@ -22,6 +22,7 @@ import (
 //	  late HOST   lost HOST   closed HOST   refused HOST [after-loss] [CODE]   failed HOST   heard HOST   hint HOST
 //	  gone HOST   back HOST   hosts HOST[:ROLE]...   forget [GENERATION [ordered=AGO]]   takeover GENERATION   stood still D   kept AGO   seat [HOST TIMELINE TAG [started=N]]   claim HOST TIMELINE [system=N] [generation=N]   configure key=value...   tick
 //	  accept HOST   lacks HOST TIMELINE   objects HOST TIMELINE none|contested|stale|lost|withdrawn   await-fleet   fleet-heard
+//	  vouched HOST TIMELINE [seen=AGO]   member-serves TIMELINE   unknown HOST (its name has no address)
 //	  restart [answers-kept]     the machine is made anew from its last view, and what the hosts said of their cluster
 //	state                        view, doubt, and what is known about the hosts
 //	explain                      what is said to who waits
@@ -150,6 +151,8 @@ func (s *scene) event(w *script.Words) Event {
 	case "stood":
 		w.Has("still")
 		return StoodStill{For: w.NextDuration()}
+	case "member-serves":
+		return PeerServesReadOnly{SystemID: 7, Timeline: script.NextNumber[uint32](w)}
 	case "takeover":
 		return TakeOver{script.NextNumber[uint64](w)}
 	case "hosts":
@@ -180,6 +183,12 @@ func (s *scene) event(w *script.Words) Event {
 		kinds := map[string]role.WriteRefusalReason{"contested": role.OldPrimaryStillWritable, "stale": role.ContestedAndLacksCommits, "lost": role.DivergedCopy, "withdrawn": role.PromotionWithdrawn}
 		server := WritableServerID{Host: h, SystemID: 7, Timeline: script.NextNumber[uint32](w)}
 		return PeerObjects{WritableServerID: server, Objection: kinds[w.Next()], Member: "m2", At: s.Now}
+	case "vouched":
+		at := s.Now.Add(-w.Duration("seen", 0))
+		server := WritableServerID{Host: h, SystemID: 7, Timeline: script.NextNumber[uint32](w)}
+		return Vouched{Primary: shardstate.ElectedPrimary{WritableServerID: server}, At: at}
+	case "unknown":
+		return Failed{Host: h, Why: "its name does not resolve", HasNoAddress: true}
 	case "late":
 		return Late{h}
 	case "lost":

@@ -20,6 +20,7 @@ type SourceConfig struct {
 // elected on its own evidence, as without one.
 //
 //	a notice  --the servers have nothing against it, and the other sources agree--> rules: every other host has an objection
+//	          --it has replaced the primary by a leader that cannot be checked (unseenleader.go)--> rules, without a dispute
 //	          --its leader is unknown, foreign or below the floor; the floor has risen since; sources disagree--> doubt and probes only
 //	          --TTL without an answer--> gone
 //	a manager announces a switchover --> writes wait --maxSwitchoverWait is over, and the server is proven writable--> writes go on until it stops
@@ -186,6 +187,10 @@ func (s *Sources) bound(m *Machine) {
 	d, r := &s.dispute, s.ruling
 	if r != nil && r.Stance == Leaving && r.started.IsZero() && r.names(m.elected) {
 		r.started = m.elected.rec.Evidence().Started
+	}
+	if r != nil && r.namesUnseenLeader(m) {
+		*d = dispute{}
+		return
 	}
 	confirmed := r != nil && r.holder(m) != nil && m.effectiveFloor() > d.floor
 	blocks := r != nil && s.blocks(m)

@@ -77,7 +77,8 @@ func (m *Machine) hasReadOnlyEvidence(h *host) bool {
 func (m *Machine) possibleSuccessor(primary *host, answer role.Observation) *host {
 	for _, other := range m.hosts {
 		last := other.rec.Last()
-		if other == primary || last.SameServer(answer) || m.hosts.isUnusedAddress(other) {
+		isRejected := last.Verdict.OutOfRecovery() && m.isWithdrawn(serverIDOf(last))
+		if other == primary || last.SameServer(answer) || m.hosts.isUnusedAddress(other) || isRejected {
 			continue
 		}
 		isStandby := last.Verdict == role.InRecovery && last.SystemID == answer.SystemID && last.Timeline <= answer.Timeline
@@ -106,8 +107,7 @@ func (l shardHosts) isUnusedAddress(h *host) bool {
 func (h *host) isIPv6() bool { return strings.HasPrefix(string(h.Host), "[") }
 
 // demoteUntoleratedReadOnly demotes each read-only host that was treated as writable and no longer qualifies for that. It does not wait for
-// the host's next answer. Until that answer the host would count as a writable old primary, which could make writes to a promoted server
-// wait, or overrule a cluster manager.
+// the host's next answer, because until then the host could overrule a cluster manager.
 func (m *Machine) demoteUntoleratedReadOnly() {
 	for _, h := range m.hosts {
 		if !m.hasReadOnlyEvidence(h) {
@@ -119,6 +119,35 @@ func (m *Machine) demoteUntoleratedReadOnly() {
 			})
 		}
 	}
+}
+
+// recordReadOnlyService notes in the record whether the elected primary is read-only. The note outlasts the election, because what clients
+// have written with BEGIN READ WRITE stays on that server.
+func (m *Machine) recordReadOnlyService() {
+	switch {
+	case m.elected == nil:
+	case m.elected.readOnlySince.IsZero():
+		m.record.ServedReadOnly.Set(m.now, 0)
+	default:
+		m.record.ServedReadOnly.Set(m.now, m.elected.rec.Evidence().Timeline)
+	}
+}
+
+// recordReadOnlyServiceOfPeer does the same for another member's primary. Each member counts the time by itself, and one that still waits
+// would otherwise elect a promoted server for the whole fleet.
+func (m *Machine) recordReadOnlyServiceOfPeer(e PeerServesReadOnly) {
+	if m.elected == nil && e.SystemID == m.record.SystemID && e.Timeline > m.record.ServedReadOnly.Value {
+		m.record.ServedReadOnly.Set(m.now, e.Timeline)
+	}
+}
+
+// isReplacedWhileServedReadOnly reports whether the host is a read-only primary that has had clients, and another server has been promoted.
+// Such a host holds the promotion as a writable one does. A primary that got no clients after it became read-only holds nothing, because
+// that is how a switchover begins.
+func (m *Machine) isReplacedWhileServedReadOnly(h *host) bool {
+	last := h.lastIdentified
+	wasServed := last.Timeline != 0 && last.Timeline == m.record.ServedReadOnly.Value
+	return last.Verdict == role.ReadOnly && wasServed && last.Timeline < m.effectiveFloor()
 }
 
 // isOnlyServer reports whether h's server is the only server of the shard. Other addresses of h's name that have never answered do not

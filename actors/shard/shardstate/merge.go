@@ -46,6 +46,8 @@ func mergeCluster(a, b ClusterState) ClusterState {
 		SettledTimeline:  max(a.SettledTimeline, b.SettledTimeline),
 		Promotion:        a.Promotion.merge(b.Promotion),
 		CascadedStandbys: a.CascadedStandbys.merge(b.CascadedStandbys),
+		ServedReadOnly:   a.ServedReadOnly.merge(b.ServedReadOnly),
+		Leaders:          a.Leaders.merge(b.Leaders),
 	}
 	if merged.Promotion.Timeline <= merged.SettledTimeline {
 		merged.Promotion = UnelectedPromotion{}

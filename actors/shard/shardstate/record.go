@@ -57,7 +57,20 @@ type ClusterState struct {
 	// CascadedStandbys is how many standbys may follow a promoted server without being reconfigured, because they replicated from it
 	// before.
 	CascadedStandbys Timestamped[int] `json:"cascaded_standbys,omitzero"`
+	// ServedReadOnly is the timeline of the last primary if that has had clients while it was read-only, and otherwise 0.
+	ServedReadOnly Timestamped[uint32] `json:"served_read_only,omitzero"`
+	// Leaders has, for each cluster manager, the last leader that was also seen as the primary.
+	Leaders MergeableSet[ManagerLeader] `json:"leaders,omitempty"`
 }
+
+// ManagerLeader is a cluster manager's name for the primary of a timeline.
+type ManagerLeader struct {
+	Manager  string `json:"manager"`
+	Name     string `json:"name"`
+	Timeline uint32 `json:"timeline"`
+}
+
+func (l ManagerLeader) key() string { return l.Manager }
 
 // TimelineSighting says when and where a timeline was last seen. Early state files have only the timeline.
 type TimelineSighting struct {

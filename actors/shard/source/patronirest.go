@@ -61,6 +61,7 @@ func (p patroni) pollEndpoint(ctx context.Context, endpoint string, each func(An
 			a.Generation = uint64(past.currentTimeline())
 			checked = a.Notice
 		}
+		a.Timeline = uint32(a.Generation)
 		if err := each(a); err != nil {
 			return err
 		}

@@ -17,6 +17,9 @@ const (
 	OldCommitAgeWithHold = 500 * time.Millisecond
 )
 
+// anyCommitAge makes every missing commit count, even one that was made after the promotion.
+const anyCommitAge time.Duration = 0
+
 // LacksOldCommits reports whether the server that gave the observation o lacks old commits of the last primary (see OldCommitAge). It is
 // for another server that is out of recovery, and is true of a delayed standby, a point-in-time recovery and a clone. The result since is
 // about when the first missing commit was made. policyIsHold is set under on_promotion = "hold", where the shorter OldCommitAgeWithHold
@@ -28,6 +31,9 @@ func (t *History) LacksOldCommits(o role.Observation, last PrimaryID, policyIsHo
 	age := OldCommitAge
 	if policyIsHold && o.Timeline > last.Timeline {
 		age = OldCommitAgeWithHold // this delays only a takeover that would lose those commits
+		if t.primary.isServedReadOnly {
+			age = anyCommitAge // whoever makes the primary read-only before a promotion means to lose no commit
+		}
 	}
 	if since, lacks := t.lacksObservedCommits(o, age); lacks {
 		return since, true
@@ -67,7 +73,7 @@ func (t *History) lacksObservedCommits(o role.Observation, age time.Duration) (s
 		if isSameRun && s.outcomes.HasAllCommitsOf(t.primary.outcomes) {
 			return time.Time{}, false // it lacks only rollbacks
 		}
-		if s.wasDisconnectedFor(age) {
+		if age == anyCommitAge || s.wasDisconnectedFor(age) {
 			return since, true // it was not a healthy standby, however new the commits are
 		}
 		if isSameRun {

@@ -56,6 +56,9 @@ func (t *History) ObserveElected(o role.Observation) {
 	case !t.primary.isSameWriter(o) || o.Asked.After(t.primary.last.Answered): // otherwise a later answer has overtaken o
 		t.switchToNewPrimary(o)
 	}
+	if hasWriterPosition(o) && o.Source == role.Probe {
+		t.primary.isServedReadOnly = o.Verdict == role.ReadOnly
+	}
 }
 
 // Observe records any host's answer to a probe.
@@ -148,6 +151,8 @@ type primaryWAL struct {
 	// outcomes are the commit statuses of the recent transactions, as of the last answer. They are unknown if a transaction has ended since
 	// the last answer that included them.
 	outcomes role.RecentCommitStatuses
+	// isServedReadOnly is set if the primary was read-only at its last probe as the elected host.
+	isServedReadOnly bool
 }
 
 // isSameWriter reports whether an answer comes from this primary on the same timeline, perhaps after a restart or at another address.

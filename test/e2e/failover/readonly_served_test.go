@@ -83,12 +83,11 @@ func TestReadOnlyPrimaryWithAStandby(t *testing.T) {
 	open := MustLogin(t, g.Transaction())
 	open.Does(t, "BEGIN READ WRITE", "INSERT INTO written VALUES ('lost', 1)")
 	g.Promote(standby)
+	holdsWrites(g, primary, standby)
+	g.Rows("ACCEPT main")
 	g.Elects(standby, "healthy")
 	open.Says(t, "E[57P01] Z[I]", Query("COMMIT"))
 	g.Writes(standby)
-	if lines := g.Pooler.Lines(time.Time{}, "shard: hold"); len(lines) > 0 {
-		t.Errorf("a read-only primary has contested the promotion: %s", lines[0].Text)
-	}
 }
 
 // A read-only primary gets no clients while another server may be about to take its place, or may have taken it.
