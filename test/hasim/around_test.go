@@ -156,13 +156,17 @@ func (w *world) wholeZone() {
 
 func (w *process) forget() {
 	w.trace("event", "FORGET")
+	w.noteForgetGiven()
+	w.system.Root.Send(w.shardPID, &shard.Forget{})
+}
+
+func (w *world) noteForgetGiven() {
 	w.mu.Lock()
+	defer w.mu.Unlock()
 	for _, p := range w.members {
 		p.lessons = nil
 	}
 	w.forgot = time.Now()
-	w.mu.Unlock()
-	w.system.Root.Send(w.shardPID, &shard.Forget{})
 }
 
 // barMonitors: a server, or each, does not let its monitor in any more; clients are welcome.

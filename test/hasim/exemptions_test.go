@@ -55,17 +55,16 @@ var exemptions = []struct {
 	{seesPromotions, "A standby is promoted while Fencepost cannot reach it", func(i incident) bool {
 		return !i.on.answers(i.since) || !i.on.reached(i.since) || i.refused() || i.on.full.After(i.since) || i.born.After(i.since)
 	}},
-	{asksAfterStandstill, "Fencepost's process was frozen", func(i incident) bool {
-		then := i.on.truthAt(i.thawed.Add(bound))
-		if !then.up { // it has crashed before it could mend its answers
-			then = i.on.truthAt(i.thawed)
-		}
-		id := then.id
-		// A shard that was made after the standstill asks each host once, as at any start.
-		hasAsked := time.Since(i.thawed) >= i.plan.base.Election.FirstWait || i.shardReplaced.After(i.thawed)
-		senseless := hasAsked && (id.Trouble != nil || id.Garbage != "")
+	{asksAfterStandstill, "A standby is promoted while Fencepost cannot reach it", func(i incident) bool {
 		i.since = i.thawed
-		return senseless || !i.on.link.clean() || i.on.link.justBack() || !i.on.truthAt(i.thawed).up || i.refused()
+		if i.wasDown() || i.refused() {
+			return true
+		}
+		// A member or a manager that has not noticed the promotion either may have vouched for the old primary.
+		mayBeVouchedFor := i.plan.members > 1 || i.manager != nil
+		hasWaited := mayBeVouchedFor || time.Since(i.thawed) >= i.plan.base.Election.UnhealthyAfter
+		id := i.on.truthAt(i.thawed.Add(bound)).id
+		return hasWaited && (id.Trouble != nil || id.Garbage != "" || !i.on.link.clean() || i.on.link.justBack())
 	}},
 	{looks | trusts, "A virtual IP address or a Kubernetes Service moves", incident.readdressed},
 	{keepsItsPrimary, "A virtual IP address or a Kubernetes Service moves", func(i incident) bool {
@@ -154,6 +153,11 @@ func (i incident) refused() bool {
 	i.on.link.mu.Lock()
 	defer i.on.link.mu.Unlock()
 	return i.on.link.refuses.After(i.since)
+}
+
+// wasDown reports whether the server has been down at any time.
+func (i incident) wasDown() bool {
+	return !i.on.truthAt(i.since).up || slices.ContainsFunc(i.on.truth, func(t truth) bool { return t.at.After(i.since) && !t.up })
 }
 
 // readdressed reports whether the server's address leads elsewhere, or one has moved to it or from it.

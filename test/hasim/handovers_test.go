@@ -178,13 +178,31 @@ func (o *oracle) noteForgetElsewhere(isOwnOrder bool) {
 		}
 	}
 	o.forgetAt = r.ForgetAt
+	if isNews && !isOwnOrder && time.Since(r.ForgetAt) < time.Millisecond && o.isPromotionUndone() {
+		o.w.noteForgetGiven()
+		o.w.noteForgetRun()
+	}
 	if isNews && !isOwnOrder && o.w.wasForgetRunAt(r.ForgetAt) {
 		o.obeys()
 		o.offered(r)
 	}
 }
 
-// noteForgetRun notes that a shard takes in an operator's FORGET.
+// isPromotionUndone reports whether the shard may run FORGET by itself. It has no primary, and a server that was promoted to its floor has
+// since come up as a standby of an earlier timeline. With oracle.mu held.
+func (o *oracle) isPromotionUndone() bool {
+	o.w.mu.Lock()
+	defer o.w.mu.Unlock()
+	floor := o.last.Floor
+	wasPromoted := func(t truth) bool { return !t.id.InRecovery && t.id.Timeline == floor }
+	wasRebuilt := func(t truth) bool { return t.up && t.id.InRecovery && t.id.Timeline < floor }
+	return o.last.Elected == "" && slices.ContainsFunc(o.w.servers, func(s *server) bool {
+		promotion := slices.IndexFunc(s.truth, wasPromoted)
+		return promotion >= 0 && slices.ContainsFunc(s.truth[promotion:], wasRebuilt)
+	})
+}
+
+// noteForgetRun notes that a shard takes in a FORGET that was given at its own process.
 func (w *world) noteForgetRun() {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -15,7 +15,8 @@ import (
 
 var sourcesFlag = flag.Bool("sources", false, "give every history a source, not one in four")
 
-// manager is a cluster manager with a character. It keeps that when the cluster is made whole: service must return in spite of it.
+// manager is a cluster manager with a character. It keeps that when the cluster is made whole: service must return in spite of it. Only
+// a lie that no server can disprove ends then.
 type manager struct {
 	w          *world
 	rand       *rand.Rand
@@ -97,12 +98,37 @@ func (m *manager) speak() {
 	case m.character == "late":
 		delay = time.Second + time.Duration(m.rand.Int64N(int64(3*time.Second))) // also out of order
 	}
+	if w.isOutOfSightForGood(n.Leader.Name) {
+		n = naming(election.Vacant, nil)
+	}
 	m.generation++
 	n.Generation = m.generation
 	for _, p := range w.members {
 		m.bounded(p, now)
 		w.in(delay, func() { m.tell(p, n) })
 	}
+}
+
+// isOutOfSightForGood reports whether the cluster is whole, and an address still leads to none of its running servers.
+func (w *world) isOutOfSightForGood(addr string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	s := w.routes[addr]
+	return w.repaired && addr != "" && (s == nil || s == w.foreign || s == w.lost || s.addr != addr || !w.plan.lists(s))
+}
+
+// cannotCheck reports whether a notice names a server that has not been answering the process all the time.
+func (w *process) cannotCheck(n election.Notice, now time.Time) bool {
+	if n.Leader.Name == "" {
+		return false
+	}
+	since := now.Add(-slack)
+	hasAnswered := w.oracle.lastAnswer(n.Leader.Name).Asked.After(since)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	s := w.routes[n.Leader.Name]
+	i := incident{on: s, since: since}
+	return !hasAnswered || s == nil || !s.answers(since) || !s.reached(since) || i.refused() || i.readdressed()
 }
 
 // tell waits for the receipt of one notice before it sends the next, as a source's worker does.
@@ -135,7 +161,8 @@ func (m *manager) tell(p *process, n election.Notice) {
 	}
 }
 
-// bounded: a source keeps writes from a sound primary for source_ttl at most, and no lease for writes outlives a notice that is followed.
+// bounded: a source keeps writes from a sound primary for source_ttl at most, unless its leader cannot be checked. No lease for writes
+// outlives a notice that is followed.
 func (m *manager) bounded(p *process, now time.Time) {
 	v, primary := p.shard.View(), m.w.primary()
 	why := v.Explanation.Tell(now)
@@ -149,7 +176,11 @@ func (m *manager) bounded(p *process, now time.Time) {
 	}
 	t := *m.told[p]
 	m.w.mu.Unlock()
-	if now.Sub(t.blocked) > m.w.plan.base.SourceTTL+slack {
+	if blocked && (p.cannotCheck(t.sent, now) || p.cannotCheck(t.ruled, now)) {
+		m.w.mu.Lock()
+		m.told[p].blocked = now
+		m.w.mu.Unlock()
+	} else if now.Sub(t.blocked) > m.w.plan.base.SourceTTL+slack {
 		p.problem("a %s source has kept writes from %s since %v", m.character, primary, t.blocked.Sub(epoch))
 	}
 	if t.since.IsZero() || t.ruled.Asked.Sub(t.since) < slack || p.stands(now) || p.stands(t.since) {

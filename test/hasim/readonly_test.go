@@ -70,8 +70,8 @@ func (a *readOnlyAnswers) isStandby(host string, after time.Time) bool {
 	return last.Verdict == role.InRecovery && last.SystemID == ourCluster && last.Asked.After(after)
 }
 
-// mayServeReadOnly reports whether a host has been read-only for query_wait_timeout, and all other hosts answer as its standbys. With
-// oracle.mu and world.mu held.
+// mayServeReadOnly reports whether a host has been read-only for query_wait_timeout, and all other hosts answer as its standbys or were
+// rejected with FORGET. With oracle.mu and world.mu held.
 func (o *oracle) mayServeReadOnly(host string) bool {
 	w, answers := o.w, &o.readOnly
 	if !answers.hasLasted(host, w.plan.wait) {
@@ -81,7 +81,9 @@ func (o *oracle) mayServeReadOnly(host string) bool {
 	recently := primary.Asked.Add(-w.plan.base.Election.UnhealthyAfter)
 	hasOtherList := w.complete.IsZero() || time.Since(w.complete) < slack || w.plan.named() && time.Since(w.moved) < 10*time.Second
 	return hasOtherList || !slices.ContainsFunc(w.servers, func(s *server) bool {
-		return w.plan.lists(s) && !answers.last[s.addr].SameServer(primary) && !answers.isStandby(s.addr, recently)
+		last := answers.last[s.addr]
+		isRejected := last.Verdict.OutOfRecovery() && s.withdrawn == last.Timeline
+		return w.plan.lists(s) && !last.SameServer(primary) && !answers.isStandby(s.addr, recently) && !isRejected
 	})
 }
 
