@@ -18,7 +18,7 @@
 //
 // Beside that it is ready or not: a shard grants no write before it got Ready, which comes once, after the first exchange
 // with a member that is ready itself, after a round of attempts to join that reached a member, or after JoinWait; at once
-// if there is no member to join.
+// if there is no member to join. It waits a little longer while the servers show the liveness locks of other members.
 //
 // Evidence from other members is kept in a table that memberlist's callbacks read too, under a mutex. A restarted actor joins anew under
 // the same boot identifier and knows what it knew.

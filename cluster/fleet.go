@@ -59,6 +59,8 @@ type durable struct {
 
 	search   membership.CrashDetector
 	lookedAt time.Time // when the shards were last asked for the marks
+	// otherLockSeenAt is when a server last showed the liveness lock of another process, or zero.
+	otherLockSeenAt time.Time
 
 	ledger          *connquota.Allocator
 	shareGeneration uint64
@@ -306,7 +308,7 @@ func (f *durable) readyAt() time.Time {
 	if f.ready {
 		return time.Time{}
 	}
-	return f.waitUntil
+	return f.endOfJoinWait()
 }
 
 func (f *fleet) tick(ctx actor.Context, now time.Time, msg *tick) {

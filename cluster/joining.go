@@ -98,7 +98,7 @@ func (f *fleet) joinedRound(ctx actor.Context, now time.Time, msg *joined) {
 
 // becomeReady says Ready when it is time to.
 func (f *fleet) becomeReady(ctx actor.Context, now time.Time) {
-	if !f.ready && (!f.awaitsPause && (f.joined || f.cfg.alone(f.expected)) || !now.Before(f.waitUntil)) {
+	if !f.ready && (!f.awaitsPause && (f.joined || f.cfg.alone(f.expected)) || !now.Before(f.endOfJoinWait())) {
 		f.ready = true
 		f.store.ready.Store(true)
 		f.store.orders.markSynced()
@@ -112,6 +112,19 @@ func (f *fleet) becomeReady(ctx actor.Context, now time.Time) {
 			f.sayReady(ctx, s)
 		}
 	}
+}
+
+// extraJoinWait is how much longer than JoinWait a starting member waits for members that the servers show to be running. It is short,
+// because the fleet's port may be blocked for good, and the locks may be those of another fleet.
+const extraJoinWait = 5 * time.Second
+
+// endOfJoinWait returns when a starting member stops waiting for the others. Members that run may know of a failover, or be paused.
+func (f *durable) endOfJoinWait() time.Time {
+	isLockFresh := time.Since(f.otherLockSeenAt) < 2*lockScanPeriod
+	if isLockFresh && !f.joined {
+		return f.waitUntil.Add(extraJoinWait)
+	}
+	return f.waitUntil
 }
 
 // alone reports whether neither the settings nor the state files name a member to wait for.

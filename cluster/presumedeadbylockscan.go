@@ -51,7 +51,7 @@ func (f *fleet) runsToCheckByLock() (entries []membership.Entry) {
 
 // requestLivenessLockScans asks the shards, if a scan is due, to scan their servers for liveness locks: the advisory locks that show that a
 // member's process is running. It is called at each tick, and sends nothing unless a process that uses such locks is missing or presumed
-// dead.
+// dead, or this member still waits for its fleet.
 func (f *fleet) requestLivenessLockScans(ctx actor.Context, now time.Time) {
 	var runs []membership.SilentMember
 	period := idleLockScanPeriod
@@ -67,7 +67,8 @@ func (f *fleet) requestLivenessLockScans(ctx actor.Context, now time.Time) {
 	}
 	missing, unknown := f.missingMembers()
 	f.search.SetSilentMembers(now, runs, 1+len(f.roster.reached()) > len(missing)+unknown)
-	if len(runs) == 0 || now.Sub(f.lookedAt) < period {
+	isDue := len(runs) > 0 && now.Sub(f.lookedAt) >= period
+	if f.ready && !isDue {
 		return
 	}
 	f.lookedAt = now
@@ -90,6 +91,9 @@ func (f *fleet) hasRecentLivenessLock(now time.Time, boot evidence.Boot) bool {
 // entry is kept from expiring.
 func (f *fleet) applyLivenessLockScan(now time.Time, scan membership.LockScan) {
 	f.search.RecordScan(scan)
+	if slices.ContainsFunc(scan.LockKeys, func(key int32) bool { return key != membership.LivenessLockKey(f.cfg.Boot) }) {
+		f.otherLockSeenAt = now
+	}
 	shards := slices.Collect(maps.Keys(f.subscribers))
 	isChanged := false
 	for _, e := range f.runsToCheckByLock() {

@@ -41,7 +41,8 @@ type Fleet struct {
 	// address. To rotate it, list several keys in a file, one per line. The first key encrypts, and all of them decrypt.
 	SecretKey Secret `key:"secret_key" example:"file:/etc/fencepost/fleet.key" reload:"yes" compare:"none"`
 	// How long a starting member delays writes while it waits for the others, which may know of a failover that it missed. After
-	// that it relies on its own checks. A member that knows of no others does not wait. That is the case if join is empty,
+	// that it relies on its own checks. It waits up to 5 seconds longer while the servers show that other members are running.
+	// A member that knows of no others does not wait. That is the case if join is empty,
 	// fleet_size is 1, and no other members were saved in a shard's state file before the restart.
 	JoinWait time.Duration `key:"fleet_join_wait" default:"2s" min:"0s" max:"5m" reload:"yes" compare:"none"`
 	// Number of members that a starting process expects, until it has seen that many or has learnt from the others who is in the

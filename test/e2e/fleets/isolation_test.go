@@ -227,3 +227,31 @@ func TestDefaultFenceSparesHealthyFleets(t *testing.T) {
 		})
 	}
 }
+
+// The fleet is paused, and a member that starts reaches nobody within fleet_join_wait.
+func TestTimedStartingMemberWaitsForThoseThatRun(t *testing.T) {
+	p := &planned{t: t, Lab: StartFleet(t, fleet.Config{Members: 2})}
+	paused, late, primary := p.Members[0], p.Members[1], p.Servers[0]
+	Must(t, late.Stop())
+	p.does(paused, "PAUSE FLEET")
+	w := p.writersAt(late, "transaction")
+	timeToFirstWrite := func() time.Duration {
+		began := time.Now()
+		Must(t, late.Start(t.Context()))
+		p.write(primary, w)
+		defer func() { Must(t, late.Stop()) }()
+		return time.Since(began)
+	}
+
+	Must(t, errors.Join(p.Net.Cut(paused.Name, late.Name), late.Start(t.Context())))
+	poll.Stays(3*time.Second, func() bool { return len(w.Acks()) == 0 })
+	Must(t, p.Net.HealAll())
+	p.lists(paused, "alive", late)
+	Same(t, "the rows written during the pause", rowsOn(t, primary), 0)
+
+	p.does(paused, "RESUME FLEET")
+	Must(t, errors.Join(late.Stop(), p.Net.Cut(paused.Name, late.Name)))
+	AtMost(t, "the wait behind a blocked port", timeToFirstWrite(), 10*time.Second)
+	Must(t, paused.Stop())
+	AtMost(t, "the wait when no other member runs", timeToFirstWrite(), 5*time.Second)
+}
