@@ -104,6 +104,9 @@ func (e explainer) clusterHint() string {
 	case e.election.MissedClusterCutover():
 		return fmt.Sprintf("This member was absent when its fleet moved to another cluster. Give it the hosts and system_identifier of the other "+
 			"members, and RELOAD. If writes still wait then, run FORGET %s on the admin console.", e.shard)
+	case e.election.HasYielded():
+		return fmt.Sprintf("Another member was writing to another cluster when it was last heard. Give all members the same hosts and "+
+			"system_identifier, and RELOAD. If that member is stopped and this member's cluster is the right one, run FORGET %s on the admin console.", e.shard)
 	case e.election.FindsAnotherCluster():
 		return "The servers belong to another cluster than before. If the database was made anew or upgraded on purpose, run FORGET " + e.shard +
 			" on the admin console. Otherwise check that hosts leads to the right servers."

@@ -113,7 +113,7 @@ func (a *decider) feedJudge(now time.Time) {
 	v := a.election.View()
 	a.judge(now, evidence.Decided{
 		Elected: v.Elected, Floor: v.Floor, Silence: a.mem.settings.Election.SeatTTL(), Seat: v.Seat, Standing: a.election.IdentityConfidence(),
-		IsConfirmedByManager: a.election.IsConfirmedByManager(now), NotRunning: a.hostsNotRunning(),
+		IsConfirmedByManager: a.election.IsConfirmedByManager(now), NotRunning: a.hostsNotRunning(), HasYielded: a.election.HasYielded(),
 	})
 	for _, h := range a.list {
 		o := a.election.Last(h.Host)
@@ -236,6 +236,8 @@ func (a *decider) judge(now time.Time, e evidence.Event) {
 			a.elect(now, now, election.PeerObjects{WritableServerID: server, Objection: e.Objection, Member: e.Member, At: e.At, Remembered: e.Remembered})
 		case evidence.FleetAgrees:
 			a.elect(now, now, election.FleetAgrees{})
+		case evidence.YieldOver:
+			a.elect(now, now, election.YieldOver{})
 		case evidence.Isolated:
 			level, why := a.mem.peers.isolate(e)
 			a.logTransition(now, level, "isolated", "", why)

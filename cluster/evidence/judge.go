@@ -26,6 +26,7 @@ type Judge struct {
 	choices  []*peerCluster
 	ownSeat  uint64                       // of Decided
 	standing role.ClusterChoiceConfidence // of Decided
+	yielded  bool                         // Decided.HasYielded
 	objected bool                         // some member has objected to a host, so that the end of an objection is worth passing on
 	effects  []Effect
 
@@ -73,6 +74,7 @@ func (j *Judge) Step(now time.Time, ev Event) []Effect {
 	j.settleIsolation()
 	j.settleClaims()
 	j.settleSeat()
+	j.settleYield()
 	effects := j.effects
 	j.effects = nil
 	return effects
@@ -119,6 +121,7 @@ func (j *Judge) decided(e Decided) {
 	j.floor, j.silence = e.Floor, e.Silence
 	j.ownSeat, j.standing = e.Seat, e.Standing
 	j.elected, _ = Address(e.Elected)
+	j.yielded = e.HasYielded
 	j.isolation.isConfirmedByManager = e.IsConfirmedByManager
 	j.isolation.notRunning = e.NotRunning
 }

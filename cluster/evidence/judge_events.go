@@ -35,6 +35,8 @@ type (
 		IsConfirmedByManager bool
 		// NotRunning are the hosts whose silence is explained, because no server runs there.
 		NotRunning []role.Host
+		// HasYielded is set while the election remembers that it has yielded to another cluster: see YieldOver.
+		HasYielded bool
 	}
 	// OwnObserved is an observation of the shard's own.
 	OwnObserved struct{ Observation role.Observation }
@@ -128,6 +130,8 @@ type (
 	}
 	// FleetAgrees says that a member which has missed no FORGET serves the shard's cluster, while this one has missed one.
 	FleetAgrees struct{}
+	// YieldOver says that the shard need no longer remember that it has yielded to another cluster. Silence never causes it.
+	YieldOver struct{}
 	// TakeOver brings the shard to a later generation. Identifier and floor stay.
 	TakeOver struct{ Generation uint64 }
 	// Forget begins a generation: evidence from before At is void.
@@ -148,6 +152,7 @@ func (Probe) effect()       {}
 func (Seat) effect()        {}
 func (Objection) effect()   {}
 func (FleetAgrees) effect() {}
+func (YieldOver) effect()   {}
 func (TakeOver) effect()    {}
 func (Forget) effect()      {}
 func (Refused) effect()     {}
@@ -168,6 +173,7 @@ func (e Objection) String() string {
 	return fmt.Sprintf("objection of member %s to %s: %s", e.Member, e.Host, e.Objection)
 }
 func (e FleetAgrees) String() string { return "fleet agrees" }
+func (e YieldOver) String() string   { return "yield over" }
 func (e TakeOver) String() string    { return fmt.Sprintf("take over generation %d", e.Generation) }
 func (e Forget) String() string      { return fmt.Sprintf("forget: generation %d", e.Generation) }
 func (e Refused) String() string     { return fmt.Sprintf("refused %s of %s: %s", e.Host, e.Member, e.Why) }

@@ -102,6 +102,7 @@ func parseEvent(t *testing.T, now time.Time, line string, seq uint64) Event {
 			e.Seat = number(t, seat)
 		}
 		e.Standing = standings[option(f, "standing")]
+		e.HasYielded = slices.Contains(f, "yielded")
 		e.IsConfirmedByManager = slices.Contains(f, "confirmed")
 		if stopped := option(f, "stopped"); stopped != "" {
 			e.NotRunning = []role.Host{hostOf(stopped)}

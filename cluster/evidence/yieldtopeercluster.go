@@ -28,6 +28,8 @@ type peerCluster struct {
 	// yieldReason is set once this member has yielded to the other member's cluster. It stays set while the other member is merely between
 	// two primaries. Otherwise each failover in that cluster would let this member write to the wrong cluster.
 	yieldReason string
+	// wasYieldedTo is set once yieldReason has been set.
+	wasYieldedTo bool
 }
 
 // recordPeerCluster notes what another member's observation shows about the cluster that it serves. The observed host need not be one of
@@ -98,6 +100,7 @@ func (j *Judge) resolveClusterConflict() Seat {
 			c.yieldReason = ""
 		case j.peerHasActivePrimary(c):
 			c.yieldReason = j.reasonToYieldTo(c)
+			c.wasYieldedTo = c.wasYieldedTo || c.yieldReason != ""
 		}
 		if c.yieldReason != "" && (winner == nil || c.lastReportAt.After(winner.lastReportAt)) {
 			winner = c
@@ -108,6 +111,19 @@ func (j *Judge) resolveClusterConflict() Seat {
 	}
 	return Seat{Host: j.name(winner.primary), Timeline: winner.primaryObservation.Timeline, Tag: winner.electionTag, Started: winner.primaryObservation.Started,
 		At: winner.lastReportAt, Member: winner.member, Cluster: winner.primaryObservation.SystemID, Reason: winner.yieldReason}
+}
+
+// settleYield emits YieldOver if this member yields to nobody, and that is not just because the others are silent. It runs after settleSeat,
+// so that the election has dropped the other cluster's seat by then.
+func (j *Judge) settleYield() {
+	showsNoReason := func(c *peerCluster) bool {
+		hasStoppedToo := c.wasYieldedTo && c.confidence == role.YieldedToOtherCluster
+		return hasStoppedToo || j.peerHasActivePrimary(c) && c.confidence < role.MissedForget
+	}
+	if j.yielded && j.seat.Cluster == 0 && slices.ContainsFunc(j.choices, showsNoReason) {
+		j.yielded = false
+		j.emit(YieldOver{})
+	}
 }
 
 // peerConfirmsOurCluster reports whether the other member writes to the same PostgreSQL cluster as this member, and has not been away

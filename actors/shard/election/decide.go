@@ -34,6 +34,8 @@ func unfit(m *Machine, h *host) string {
 	case m.MissedClusterCutover():
 		return fmt.Sprintf("this member was absent when FORGET was run, and its fleet has since served another cluster, with system identifier %d",
 			m.standing.fleetSystemID)
+	case m.HasYielded() && !m.seats.bars(m.now, m.cfg.SeatTTL(), h): // While the other member is heard, its seat says more.
+		return fmt.Sprintf("another member was last heard serving another cluster, with system identifier %d", m.standing.yieldedTo)
 	case m.isWithdrawn(serverIDOf(o)):
 		return withdrawnReason
 	case o.Timeline < m.effectiveFloor():

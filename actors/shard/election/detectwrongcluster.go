@@ -29,6 +29,9 @@ type identityConfidence struct {
 	fleetSystemID uint64
 	// fleetSystemIDHeardAt is when the fleet was last known to serve the cluster fleetSystemID.
 	fleetSystemIDHeardAt time.Time
+	// yieldedTo identifies the cluster to which this member gave way without having missed a FORGET, or is 0. It outlasts a loss of contact
+	// and a restart, because the members that serve that cluster may still be writing to it.
+	yieldedTo uint64
 	// standstillEndedAt is the end of this process's last standstill during which other members may have kept running.
 	standstillEndedAt time.Time
 }
@@ -96,6 +99,7 @@ func (m *Machine) trackMissedForget(e Forget) {
 	case stillBehind:
 	case m.isFreshForget(e):
 		m.standing.clearMissedForget()
+		m.standing.yieldedTo = 0
 	case e.Generation > m.record.Generation:
 		m.markMissedForget()
 	}
@@ -107,6 +111,30 @@ func (m *Machine) recordFleetSystemID() {
 	if seat, ok := m.FleetServesAnotherCluster(); ok && m.standing.missedForget {
 		m.standing.fleetSystemID = seat.Cluster
 		m.standing.fleetSystemIDHeardAt = m.now
+	}
+}
+
+// rememberYield keeps this member from writing again merely because it no longer hears the member to which it has yielded.
+func (m *Machine) rememberYield() {
+	seat, ok := m.FleetServesAnotherCluster()
+	// A report from before this election began may be that of this member's own last process, which had other hosts.
+	isCurrent := seat.At.After(m.started) && seat.At.After(m.record.ForgetAt)
+	if ok && isCurrent && !m.standing.missedForget {
+		m.standing.yieldedTo = seat.Cluster
+	}
+	if m.standing.yieldedTo == m.record.SystemID {
+		m.standing.yieldedTo = 0
+	}
+}
+
+// HasYielded reports whether this member remembers that it has stopped its writes in favour of another member's cluster. That lasts until
+// YieldOver or a FORGET, or until that cluster is the shard's.
+func (m *Machine) HasYielded() bool { return m.standing.yieldedTo != 0 }
+
+// handleYieldOver ignores the news while this member reads old messages, as handleFleetAgrees does.
+func (m *Machine) handleYieldOver() {
+	if !m.isReadingFleetBacklog() {
+		m.standing.yieldedTo = 0
 	}
 }
 
@@ -162,7 +190,7 @@ func (m *Machine) whyOutnumbered() string {
 // stoppedForAnotherCluster reports whether this member has stopped writes to its own cluster, because another cluster may be the right one.
 func (m *Machine) stoppedForAnotherCluster() bool {
 	_, fleetDoes := m.FleetServesAnotherCluster()
-	return fleetDoes || m.MissedClusterCutover() || m.outnumberingSystemID() != 0
+	return fleetDoes || m.HasYielded() || m.MissedClusterCutover() || m.outnumberingSystemID() != 0
 }
 
 // FleetServesAnotherCluster reports whether this member has stopped its writes in favour of a different cluster that another member serves.

@@ -284,6 +284,8 @@ func (m *Machine) apply(ev Event) {
 		m.handlePeerObjection(e)
 	case FleetAgrees:
 		m.handleFleetAgrees()
+	case YieldOver:
+		m.handleYieldOver()
 	case AwaitFleet:
 		m.awaitsFleet = true
 	case FleetHeard:

@@ -141,6 +141,8 @@ type (
 	}
 	// FleetAgrees says that a member which has missed no FORGET serves this member's cluster.
 	FleetAgrees struct{}
+	// YieldOver says that the other members' own reports show no more reason to yield to another cluster.
+	YieldOver struct{}
 	// AwaitFleet says that there are other members to hear before a host is elected.
 	AwaitFleet struct{}
 	// FleetHeard ends AwaitFleet: the other members have been heard, or the time for that is over.
@@ -184,6 +186,7 @@ func (Seat) event()         {}
 func (LacksCommits) event() {}
 func (PeerObjects) event()  {}
 func (FleetAgrees) event()  {}
+func (YieldOver) event()    {}
 func (AwaitFleet) event()   {}
 func (FleetHeard) event()   {}
 func (Accept) event()       {}
@@ -226,6 +229,7 @@ func (e PeerObjects) String() string {
 	return fmt.Sprintf("member %s objects to %s: %s", e.Member, e.Host, e.Objection)
 }
 func (e FleetAgrees) String() string  { return "fleet agrees" }
+func (e YieldOver) String() string    { return "yield over" }
 func (e AwaitFleet) String() string   { return "await fleet" }
 func (e FleetHeard) String() string   { return "fleet heard" }
 func (e Accept) String() string       { return fmt.Sprintf("accept %s", e.Host) }

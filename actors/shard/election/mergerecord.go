@@ -154,6 +154,7 @@ func (m *Machine) adoptRecordedConfidence() {
 	earlier := m.record.IdentityConfidence.Value
 	m.standing.missedForget = earlier.MissedForget
 	m.standing.fleetSystemID = earlier.FleetSystemID
+	m.standing.yieldedTo = earlier.YieldedTo
 	if hasElectedNobody := m.lastElectedID().Host == ""; earlier.MissedForget && hasElectedNobody {
 		m.markMissedForget()
 	}
@@ -175,6 +176,6 @@ func (m *Machine) updateRecord() {
 	r.Promotion = promotion
 	r.CascadedStandbys.Set(m.now, cascaded)
 	r.IdentityConfidence.Set(m.now, shardstate.IdentityConfidence{Unconfirmed: m.standing.unconfirmed && len(m.hosts) > 1,
-		MissedForget: m.standing.missedForget, FleetSystemID: m.standing.fleetSystemID})
+		MissedForget: m.standing.missedForget, FleetSystemID: m.standing.fleetSystemID, YieldedTo: m.standing.yieldedTo})
 	r.WebhookNotice = cmp.Or(m.sources.noticeToRecord(m), r.WebhookNotice)
 }

@@ -37,6 +37,7 @@ type oracle struct {
 
 	started     time.Time // when the machine was made
 	listenUntil time.Time // how long a member that has missed a FORGET may wait for the others
+	hasYielded  bool      // another member has served another cluster, and nothing has taken that back
 }
 
 type facts struct {
@@ -203,11 +204,15 @@ func (o *oracle) took(now time.Time, ev Event) {
 		for h, x := range before { // what the hosts have said of their cluster stays
 			o.facts[h].foreign = x.foreign
 		}
+	case YieldOver:
+		o.hasYielded = false
 	case Seat:
+		o.hasYielded = o.hasYielded || e.Cluster != 0
 		o.seat = e
 	case Forget:
 		o.ordered = true
 		o.noteMissedForget(e)
+		o.hasYielded = false
 		o.copies.forgotten = max(o.copies.forgotten, o.view.Floor.Timeline)
 		if !o.view.Seen.After(e.At) {
 			o.forget()
@@ -572,7 +577,7 @@ func (o *oracle) writers(v View, age time.Duration) (hosts []role.Host) {
 func (o *oracle) missed(v View) error {
 	detour := cmp.Or(o.detour, o.now)
 	o.detour = time.Time{}
-	if v.Elected != "" || o.waiting() || o.now.Before(o.listenUntil) {
+	if v.Elected != "" || o.waiting() || o.now.Before(o.listenUntil) || o.hasYielded {
 		return nil
 	}
 	w := o.writers(v, 1000*time.Hour)

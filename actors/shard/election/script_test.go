@@ -146,6 +146,8 @@ func (s *scene) event(w *script.Words) Event {
 		return AwaitFleet{}
 	case "fleet-agrees":
 		return FleetAgrees{}
+	case "yield-over":
+		return YieldOver{}
 	case "fleet-heard":
 		return FleetHeard{}
 	case "stood":

@@ -14,6 +14,7 @@ func (m *Machine) settle() {
 		m.identify()
 		m.confirmSystemID()
 		m.recordFleetSystemID()
+		m.rememberYield()
 		m.raiseFloor()
 		m.demoteUntoleratedReadOnly()
 		m.trackNameMove()

@@ -148,6 +148,8 @@ type IdentityConfidence struct {
 	MissedForget bool `json:"missed_forget,omitempty"`
 	// FleetSystemID is the system identifier of the cluster to which this member gave way after it had missed a FORGET, or 0.
 	FleetSystemID uint64 `json:"fleet_system_identifier,string,omitempty"`
+	// YieldedTo is the system identifier of the cluster to which this member gave way for another reason, or 0.
+	YieldedTo uint64 `json:"yielded_to,string,omitempty"`
 }
 
 // ForkedHost is a host that has WAL of another history than the primary's.

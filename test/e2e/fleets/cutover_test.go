@@ -8,8 +8,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rs/zerolog"
+
+	"fencepost/actors/shard/statefile"
 	"fencepost/soak/fleet"
 	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/poll"
 	. "fencepost/test/e2e"
 )
 
@@ -89,4 +93,40 @@ func TestMissedForgetOutlastsARestartOfTheFleet(t *testing.T) {
 	for _, m := range stayed {
 		Same(t, "the orders that "+m.Name+" has obeyed again", len(m.Lines(restarted, "FORGET: the system identifier")), 0)
 	}
+}
+
+// A member is given the hosts of another cluster, and yields. It then loses contact with its fleet, and restarts.
+func TestYieldOutlastsTheContact(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	p := &planned{t: t, Lab: StartFleet(t, fleet.Config{Members: 2, State: true})}
+	other := StartFleet(t, fleet.Config{Members: 1, Alone: true})
+	Must(t, other.Members[0].Stop())
+	right, wrong, stranger := p.Members[0], p.Members[1], other.Servers[0]
+	Must(t, wrong.Stop())
+	text := ReplaceLine(File(t, wrong.File), "hosts", fmt.Sprintf("hosts = [%q]", stranger.Addr()))
+	text = ReplaceLine(text, "state_file", fmt.Sprintf("state_file = %q", p.StateFile("wrong")))
+	Must(t, errors.Join(wrong.Rewrite(text), wrong.Start(ctx)))
+	w := p.writersAt(wrong, "transaction")
+	Await(t, "the member has saved that it yields", func() bool {
+		return statefile.Disk{}.Load(p.StateFile("wrong"), zerolog.Nop()).IdentityConfidence.Value.YieldedTo != 0
+	})
+
+	Must(t, p.Net.Cut(right.Name, wrong.Name))
+	for _, restart := range []bool{false, true} {
+		if restart {
+			Must(t, errors.Join(wrong.Stop(), wrong.Start(ctx)))
+		}
+		Await(t, "the member has decided without its fleet", func() bool {
+			row, err := wrong.Shard(ctx)
+			Must(t, err)
+			return row["elected"] != "NULL" || strings.Contains(row["hint"], "when it was last heard")
+		})
+		poll.Stays(time.Second, func() bool { return len(w.Acks()) == 0 })
+		Same(t, "the rows in the other cluster", rowsOn(t, stranger), 0)
+	}
+
+	Must(t, right.Stop())
+	p.does(wrong, "FORGET main")
+	p.write(stranger, w)
 }
