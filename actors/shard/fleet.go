@@ -27,8 +27,9 @@ type peers struct {
 	judges       bool                  // there is something of others to judge
 	lacksMark    bool                  // what the fleet was told last; see publishLivenessLockStatus
 
-	quorum           int // of the last cluster.Members
-	membersOnPrimary int // how many members had their liveness lock on the primary at the last scan
+	quorum           int       // of the last cluster.Members
+	lostQuorumAt     time.Time // since when this member has heard fewer; zero while it hears enough
+	membersOnPrimary int       // how many members had their liveness lock on the primary at the last scan
 
 	ownOrderAt    time.Time // when the last FORGET was given on this member's own console
 	tookOverAt    time.Time // when another member's generation was last adopted
@@ -276,8 +277,17 @@ func (a *decider) hearMembers(now time.Time, m *cluster.Members) {
 		r.MemberAddrs.Replace(now, present)
 	}
 	a.mergeRecord(now, election.Learnt{Record: r})
-	a.mem.peers.quorum = m.Quorum
+	a.mem.peers.countHeard(now, len(m.Addrs)+1, m.Quorum)
 	a.judge(now, evidence.MembersHeard{Heard: len(m.Addrs) + 1, Quorum: m.Quorum, TTL: a.mem.settings.Election.TTL, IsStrict: m.IsStrict})
+}
+
+func (p *peers) countHeard(now time.Time, heard, quorum int) {
+	p.quorum = quorum
+	if heard >= quorum {
+		p.lostQuorumAt = time.Time{}
+	} else if p.lostQuorumAt.IsZero() {
+		p.lostQuorumAt = now
+	}
 }
 
 // hostsNotRunning returns the hosts at which no server is known to run, so that none can have been promoted there.
@@ -289,7 +299,9 @@ func (a *decider) hostsNotRunning() (hosts []role.Host) {
 		// A refused connection is not enough, because a firewall may refuse it.
 		hasShutDown := w != nil && w.shutdownAt.After(w.asked)
 		isStillDown := hasShutDown && (isNetworkWhole || !w.mayBeRunningUnreachable())
-		if isStillDown || a.election.IsUnusedAddress(h.Host) {
+		// A partition would have taken the server away together with the other members.
+		hasCrashed := isNetworkWhole && w != nil && w.asked.After(a.mem.peers.lostQuorumAt)
+		if isStillDown || hasCrashed || a.election.IsUnusedAddress(h.Host) {
 			hosts = append(hosts, h.Host)
 		}
 	}

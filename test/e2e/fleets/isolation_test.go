@@ -70,6 +70,23 @@ func (p *planned) blockFleetPort() {
 	}
 }
 
+// blockFleetPortAndNotice returns when each member misses the others, and has probed the standby since.
+func (p *planned) blockFleetPortAndNotice() {
+	p.blockFleetPort()
+	for i, m := range p.Members {
+		missed(p.t, p.Members[(i+1)%3], m)
+		missed(p.t, p.Members[(i+2)%3], m)
+	}
+	noticed := time.Now()
+	for _, m := range p.Members {
+		Await(p.t, m.Name+" has probed the standby", func() bool {
+			standby := try.Get(m.Console(p.t.Context(), "SHOW REPLICATION"))[1]
+			age, err := time.ParseDuration(standby["evidence_age_ms"] + "ms")
+			return err == nil && time.Now().Add(-age).After(noticed.Add(time.Second))
+		})
+	}
+}
+
 // keepWriting checks that the members never stop their writes to the primary, for longer than isolation would take to stop them.
 func (p *planned) keepWriting(members ...*fleet.Member) {
 	p.t.Helper()
@@ -208,14 +225,16 @@ func TestDefaultFenceSparesHealthyFleets(t *testing.T) {
 			loseStandby(p)
 		}},
 		"the port gets blocked, and the standby reboots": {trouble: func(p *planned) {
-			p.blockFleetPort()
-			for i, m := range p.Members {
-				missed(p.t, p.Members[(i+1)%3], m)
-				missed(p.t, p.Members[(i+2)%3], m)
-			}
+			p.blockFleetPortAndNotice()
 			Must(p.t, p.Servers[1].Stop(p.t.Context(), pgcluster.Fast))
 			p.keepWriting(p.Members...)
 			loseStandby(p)
+		}},
+		"the port gets blocked, and the standby's machine fails": {trouble: func(p *planned) {
+			p.blockFleetPortAndNotice()
+			Must(p.t, p.Servers[1].Freeze())
+			p.keepWriting(p.Members...)
+			Must(p.t, p.Servers[1].Kill())
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
