@@ -2,6 +2,7 @@ package shard
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -262,7 +263,8 @@ func (a *decider) unresolved(now time.Time, m *monitor.Unresolved) {
 		if m.Slow {
 			why = "its name was not resolved in time"
 		}
-		a.elect(now, now, election.Failed{Host: role.Host(m.Name), Why: why, At: now, HasNoAddress: !m.Slow})
+		failure, isOfDNS := errors.AsType[*net.DNSError](m.Err)
+		a.elect(now, now, election.Failed{Host: role.Host(m.Name), Why: why, At: now, HasNoAddress: isOfDNS && failure.IsNotFound})
 	}
 }
 
