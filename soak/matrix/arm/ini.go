@@ -15,7 +15,7 @@ import (
 	"fencepost/soak/rig/try"
 )
 
-// iniTemplate leaves every limit and timeout at PgBouncer's default, and follows the advice of the command check.
+// iniTemplate leaves every limit and timeout at PgBouncer's default.
 const iniTemplate = `[databases]
 %s = host=%s port=%s target_session_attrs=read-write
 
@@ -31,7 +31,6 @@ default_pool_size = %d
 max_client_conn = 1000
 log_connections = 0
 log_disconnections = 0
-state_file = state
 `
 
 func (r *Running) startINI(ctx context.Context, s *Setup) (err error) {

@@ -38,6 +38,7 @@ var withdrawn = offer{
 	`default fencepost.tcp_keepidle "0s"`:            true,
 	`default fencepost.tcp_keepintvl "0s"`:           true,
 	`default fleet.isolated "serve"`:                 true,
+	`default shards.state_file ""`:                   true,
 	`default shards.on_promotion "follow"`:           true,
 }
 
