@@ -203,7 +203,7 @@ func (im *importer) writeDatabases(entries []entry) error {
 			case im.reportIfUnknownKey(p):
 			case p.key == "host" && strings.Trim(p.value, ", \t") == "":
 				im.addWarning(p, "is empty: the server is the one at the Unix socket in "+im.socketDir)
-			case p.value == "": // An empty value counts as unset.
+			case p.value == "" && !isTargetKey(p.key): // An empty value counts as unset.
 			case p.key == "host":
 				if err := errorIfURL(p.at, p.value); err != nil {
 					return err

@@ -91,7 +91,7 @@ func (im *importer) parseTarget(pairs []entry) config.Target {
 		target, isKnown := targetByValue[strings.ToLower(withoutQuotes(p.value))]
 		problem := config.Problem{At: p.at, Key: p.key, Value: quote(p.value)}
 		switch {
-		case strings.Contains(p.value, "="): // The value is empty, so p.value is the next pair, which may be a password.
+		case p.value == "" || strings.Contains(p.value, "="): // After an empty value, p.value is the next pair, which may be a password.
 			problem.Value = ""
 			problem.Rule = "has no value; write " + values
 		case !isKnown:
