@@ -248,6 +248,7 @@ func (m *Machine) apply(ev Event) {
 			mayStillAnswer := m.now.Before(m.retryUntil) || e.IsRejection && m.now.Before(m.waitUntil)
 			h.wasProbed = h.wasProbed || !mayStillAnswer
 			h.isPortClosed = false
+			h.isFull = e.IsFull
 			h.hasNoAddress = e.HasNoAddress
 			h.unansweredAt = m.at(e.At)
 			h.markUnreachable(m.at(e.At))

@@ -50,6 +50,8 @@ type (
 		// IsRejection says that the server runs, and has refused the monitor's login. The first election goes on waiting for it,
 		// because a pool's login may still show that it was promoted.
 		IsRejection bool
+		// IsFull says that the reason for that refusal was a limit on connections.
+		IsFull bool
 		// HasNoAddress says that the name server has answered, and knows no address for the host's name.
 		HasNoAddress bool
 	}

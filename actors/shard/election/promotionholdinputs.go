@@ -73,6 +73,7 @@ func (m *Machine) holdServer(h *host) *promotionhold.Server {
 		IsNamedByManagerOrDNS: m.sources.names(h) || m.primaryNameMovedTo(h) || m.primaryAddressMovedTo(h),
 		HasStoppedWriting:     hasStopped,
 		IsResponsive:          !hasStopped && !h.unansweredAt.After(writable.Answered),
+		IsFull:                h.isFull,
 		AnswerDeadline:        heard.Add(m.cfg.UnhealthyAfter),
 		UnreachableSince:      h.unreachableSince,
 		HostHistory:           &h.HostHistory,

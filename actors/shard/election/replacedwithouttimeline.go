@@ -184,16 +184,17 @@ func (m *Machine) primaryNameMovedTo(h *host) bool {
 	})
 }
 
-// primaryAddressMovedTo reports whether an address that led to the last primary, such as a virtual IP address, now leads to h's server
-// while that primary runs on at another address.
+// primaryAddressMovedTo reports whether a virtual IP address that led to the last primary now leads to h's server. An address counts as
+// virtual if either server also has another one. Otherwise it may just have been reused, as a pod's address is.
 func (m *Machine) primaryAddressMovedTo(h *host) bool {
-	var hasMoved, oldPrimaryRunsOn bool
+	var hasMoved, isVirtual bool
 	for _, address := range m.hosts {
 		isOldPrimary := address.lastIdentified.SameServer(m.route.lastElected)
-		oldPrimaryRunsOn = oldPrimaryRunsOn || isOldPrimary
-		hasMoved = hasMoved || address.ledToPrimary && !isOldPrimary && address.lastIdentified.SameServer(h.rec.Evidence())
+		isPromoted := !isOldPrimary && address.lastIdentified.SameServer(h.rec.Evidence())
+		hasMoved = hasMoved || isPromoted && address.ledToPrimary
+		isVirtual = isVirtual || isOldPrimary || isPromoted && !address.ledToPrimary
 	}
-	return hasMoved && oldPrimaryRunsOn
+	return hasMoved && isVirtual
 }
 
 // markPrimaryAddresses sets ledToPrimary on the hosts that lead to the elected server, and clears it on the others.

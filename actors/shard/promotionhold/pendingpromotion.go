@@ -37,6 +37,8 @@ type PendingPromotion struct {
 	restoredCascadeSize int
 	// hostsAheadOfPromoted had more WAL than the promoted server after its promotion, so they did not replicate from that server.
 	hostsAheadOfPromoted []role.Host
+	// sendersWhenUndone is how many WAL senders the old primary must have before the promotion counts as undone. It is 0 if that is not known.
+	sendersWhenUndone int
 }
 
 // FactsAbout gathers the facts that Decide needs about a server of the shard.
@@ -106,10 +108,13 @@ func (c *PendingPromotion) Update(sh *ShardSnapshot) {
 	}
 	for _, s := range sh.Servers {
 		answeredSince := c.isReplacedPrimary(sh, s) && s.LastWritable.Asked.After(c.seenAt) && !s.HasStoppedWriting
-		if answeredSince && c.WritableOldPrimary(sh) == nil {
+		// After a restart of this process, the last primary may have no room for the monitor while its other clients write on.
+		isTooFullToAnswer := s.IsFull && s.LastObservation.Asked.IsZero() && s.Host == c.lastPrimary(sh)
+		if (answeredSince || isTooFullToAnswer) && c.WritableOldPrimary(sh) == nil {
 			c.oldPrimary = s.Host
 		}
 	}
+	c.countSendersOfOldPrimary(sh)
 	c.judgeUnseenPromotion(sh)
 	if stale := c.stalePromotionTo(c.timeline); stale != nil && !stale.contested {
 		stale.contested = c.WritableOldPrimary(sh) != nil || slices.ContainsFunc(c.peerReports, sh.isCurrentReport)

@@ -1,12 +1,19 @@
 package promotionhold
 
-import "fencepost/internal/role"
+import (
+	"slices"
+
+	"fencepost/internal/role"
+)
 
 // UndoneInFavourOf returns the old primary if the pending promotion has been undone, and otherwise nil. It is undone when every server that
 // was seen on a later timeline streams from the old primary again. Nobody rebuilds a server by accident, and no member has written to it.
 func (c *PendingPromotion) UndoneInFavourOf(sh *ShardSnapshot) *Server {
 	old := c.WritableOldPrimary(sh)
 	if !c.IsPending() || old == nil || !old.IsResponsive || !c.isReplacedPrimary(sh, old) {
+		return nil
+	}
+	if old.LastObservation.PrimarySenders < c.sendersWhenUndone {
 		return nil
 	}
 	floorIsExplained := false
@@ -23,6 +30,19 @@ func (c *PendingPromotion) UndoneInFavourOf(sh *ShardSnapshot) *Server {
 		return nil
 	}
 	return old
+}
+
+// countSendersOfOldPrimary notes how many WAL senders the old primary has while a promoted server runs. A rebuild of that server adds one.
+// None is added if its address merely moves to another standby, even to one that has just been restarted.
+func (c *PendingPromotion) countSendersOfOldPrimary(sh *ShardSnapshot) {
+	old := c.WritableOldPrimary(sh)
+	isRunningPromoted := func(s *Server) bool { return s.IsResponsive && s.LastWritable.Timeline == c.timeline }
+	if old == nil || !slices.ContainsFunc(sh.Servers, isRunningPromoted) {
+		return
+	}
+	if o := old.LastObservation; o.NoSenders || o.PrimarySenders > 0 {
+		c.sendersWhenUndone = o.PrimarySenders + 1
+	}
 }
 
 // wasRebuiltAsStandbyOf reports whether s has been started since the promotion, and streams from the old primary. The start time tells it

@@ -100,7 +100,8 @@ func TestHoldGoesOnUntilEveryPromotionIsUndone(t *testing.T) {
 	g.Logs("promotion undone")
 }
 
-// An address for readers moves from the promoted server to a standby that has never left the old primary. That undoes nothing.
+// An address for readers moves from the promoted server to a standby that has never left the old primary, although it has just been
+// restarted. That undoes nothing.
 func TestHoldOutlastsAnAddressThatMovesToAnotherStandby(t *testing.T) {
 	t.Parallel()
 	g := StartGroup(t, Front{Standbys: 2})
@@ -111,7 +112,50 @@ func TestHoldOutlastsAnAddressThatMovesToAnotherStandby(t *testing.T) {
 	g.Writes(primary)
 	Promoted(t, promoted)
 	g.Notes(readers.Addr(), "timeline=2", "role=writable")
+	Must(t, other.Restart(t.Context()))
+	g.Until(other, "SELECT EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming')")
+	g.Seen(primary)
 	Lead(readers, other.Addr())
 	g.Notes(readers.Addr(), "timeline=1", "role=standby")
 	withShortWait(g, func() { g.NoPrimary() })
+}
+
+// The primary has no room for the monitor of a restarted Fencepost when the standby is promoted by mistake.
+func TestFullPrimaryHoldsAPromotion(t *testing.T) {
+	t.Parallel()
+	g := NewGroup(t, Front{Standbys: 1, Shard: []string{stateFile(t), `monitor_user = "` + AppUser + `"`}})
+	primary, standby := g.Nodes[0], g.Nodes[1]
+	g.Writes(primary)
+	Must(t, standby.Exec(t.Context(), "SELECT pg_wal_replay_pause()")) // The limit is to apply only at the primary.
+	g.SQL("ALTER DATABASE postgres CONNECTION LIMIT 0", "ALTER DATABASE e2e CONNECTION LIMIT 0")
+	restartPooler(g, `"timeline":1`)
+	g.Notes(primary.Addr(), "note=53300")
+	g.Notes(standby.Addr(), "role=standby")
+	Promoted(t, standby)
+	holdsWrites(g, primary, standby)
+
+	g.SQL("ALTER DATABASE postgres CONNECTION LIMIT -1", "ALTER DATABASE e2e CONNECTION LIMIT -1")
+	Must(t, standby.Rebuild(t.Context(), primary))
+	g.Writes(primary)
+}
+
+// The old primary is known only by a virtual IP address, and goes on committing for a while before that address moves.
+func TestHoldEndsWhenTheOnlyAddressOfThePrimaryMoves(t *testing.T) {
+	t.Parallel()
+	g := StartGroup(t, Front{Standbys: 1})
+	old, next := g.Nodes[0], g.Nodes[1]
+	virtual := StartRelay(t, old.Addr())
+	g.Settings.Shard = fmt.Sprintf("hosts = [%q, %q]", virtual.Addr(), next.Addr())
+	g.Pooler = StartPooler(t, g.Settings)
+	g.Writes(old)
+	g.Notes(next.Addr(), "role=standby")
+	Promoted(t, next)
+	holdsWrites(g, nil, next)
+	began := time.Now()
+	Await(t, "the old primary's further commits are old", func() bool {
+		g.SQL("INSERT INTO written SELECT 'direct', coalesce(max(n), 0) + 1 FROM written")
+		return time.Since(began) > 3*time.Second
+	})
+	virtual.Lead(next.Addr())
+	g.Writes(next)
 }
