@@ -57,9 +57,9 @@ func (s *Fencepost) claimStateFiles(cfg *config.Config) {
 		return
 	}
 	d.claimedFor = nil
-	result, gaveUp := make(chan *statefile.Defaults), make(chan struct{})
+	result, gaveUp, panicked := make(chan *statefile.Defaults), make(chan struct{}), make(chan struct{})
 	// A call to a disk that hangs cannot be interrupted, so this goroutine may last as long as the process.
-	guard.Go(guard.LogOnly, func() {
+	guard.Go(func(*guard.Panic) { close(panicked) }, func() {
 		claimed := statefile.ClaimDefaults(request)
 		select {
 		case result <- claimed:
@@ -78,6 +78,7 @@ func (s *Fencepost) claimStateFiles(cfg *config.Config) {
 		if claimed.Problem == nil {
 			d.claimedFor = &request
 		}
+	case <-panicked: // The panic has been logged. The shards keep the files that they have, and the next reload asks again.
 	case <-time.After(statefile.ReadTimeout):
 		close(gaveUp)
 		s.log.Error().Msg("the directory for state files does not answer, so clients are served without it: " +
