@@ -53,6 +53,7 @@ type durable struct {
 	waitUntil     time.Time
 	awaitsPause   bool             // it started during a switchover, and is not ready before waitUntil
 	expected      []netip.AddrPort // members of before a restart of the process
+	formerPeers   int              // how many of them are not on the roster
 	expectedAt    time.Time        // when the last of them was added
 	configured    *Configure
 	requestID     uint64
@@ -88,6 +89,7 @@ type fleet struct {
 	timer          *time.Timer
 	shareTimer     *time.Timer
 	ticked         time.Time // last
+	backlog        backlog
 	openAgain      time.Time // zero: it is being opened, or is open
 	rounds         rounds
 	missing        []netip.AddrPort // those that the last round did not reach
@@ -103,6 +105,7 @@ type fleet struct {
 // Receive implements actor.Actor.
 func (f *fleet) Receive(ctx actor.Context) {
 	now := time.Now()
+	f.noticeStandstill(now)
 	switch msg := ctx.Message().(type) {
 	case *actor.Started:
 		f.started(ctx, now)
@@ -291,7 +294,7 @@ func (f *fleet) arm(now time.Time) {
 	if f.joining { // joinedRound comes first
 		join = time.Time{}
 	}
-	for _, t := range []time.Time{f.openAgain, join, f.readyAt(), f.firstDeadline(), f.earlyCancelDeadline()} {
+	for _, t := range []time.Time{f.openAgain, join, f.readyAt(), f.firstDeadline(), f.earlyCancelDeadline(), f.backlog.readAt} {
 		if !t.IsZero() && t.Before(next) {
 			next = t
 		}
@@ -320,6 +323,7 @@ func (f *fleet) tick(ctx actor.Context, now time.Time, msg *tick) {
 		f.openAgain = time.Time{}
 		f.open()
 	}
+	f.releaseBacklog(ctx, now)
 	f.joinAgain(now)
 	f.becomeReady(ctx, now)
 	f.expireRequests(now)

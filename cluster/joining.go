@@ -162,7 +162,7 @@ func (s *subscriber) sendMembers(ctx actor.Context, m Members) {
 		wasKept := a.UpdatedAt.Sub(b.UpdatedAt).Abs() > time.Minute // The time jitters with each merge, and jumps with membership.PostponeExpiry.
 		return a.Boot == b.Boot && a.PresenceChanges == b.PresenceChanges && a.LockUse == b.LockUse && !wasKept
 	}
-	isSameRule := m.Quorum == s.members.Quorum && m.IsStrict == s.members.IsStrict
+	isSameRule := m.Quorum == s.members.Quorum && m.QuorumAtStart == s.members.QuorumAtStart && m.IsStrict == s.members.IsStrict
 	if !isSameRule || !slices.Equal(s.members.Addrs, m.Addrs) || !slices.EqualFunc(s.members.Missing, m.Missing, isSameRun) {
 		s.members = m
 		ctx.Send(s.to, &m)
@@ -172,7 +172,8 @@ func (s *subscriber) sendMembers(ctx actor.Context, m Members) {
 func (f *fleet) membership() Members {
 	missing, _ := f.missingMembers()
 	writtenOff := slices.DeleteFunc(f.runsToCheckByLock(), func(e membership.Entry) bool { return !e.HasLeft() })
-	return Members{Addrs: f.roster.reached(), Quorum: f.quorum(), IsStrict: f.cfg.Isolated == config.IsolatedFence, Missing: append(missing, writtenOff...)}
+	return Members{Addrs: f.roster.reached(), Quorum: f.quorum(), QuorumAtStart: f.quorumAtStart(),
+		IsStrict: f.cfg.Isolated == config.IsolatedFence, Missing: append(missing, writtenOff...)}
 }
 
 func (f *fleet) sayReady(ctx actor.Context, s *subscriber) {

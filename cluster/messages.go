@@ -89,6 +89,8 @@ type (
 	Members struct {
 		Addrs  []netip.AddrPort
 		Quorum int
+		// QuorumAtStart applies too, until all hosts have answered: see evidence.MembersHeard.
+		QuorumAtStart int
 		// IsStrict is set for isolated = "fence": see evidence.MembersHeard.
 		IsStrict bool
 		// Missing are for the state file, because all members that know of them may restart at once. Those that were written off follow.

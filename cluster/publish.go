@@ -40,6 +40,7 @@ func (f *fleet) subscribe(ctx actor.Context, now time.Time, msg *Subscribe) {
 		f.merge(now, r)
 	}
 	f.expect(now, msg.Members)
+	f.countFormerPeers(msg)
 	var known []evidence.Record
 	f.store.locked(func(t *evidence.Table) { known = t.Of(shard) })
 	for _, r := range known {
@@ -218,39 +219,47 @@ func (f *fleet) merge(now time.Time, r evidence.Record) evidence.Outcome {
 func (f *fleet) heardRecords(ctx actor.Context, now, at time.Time, message []byte) {
 	skipped := evidence.Decode(message, at, func(r evidence.Record) {
 		f.counts.records++
-		if r.Observer == f.cfg.Boot {
-			f.ownRecord(now, r)
+		if r.Kind == evidence.Claimed && !f.backlog.readAt.IsZero() {
+			f.backlog.claims = append(f.backlog.claims, r)
 			return
 		}
-		var before uint64
-		if r.Kind == evidence.Claimed {
-			f.store.locked(func(t *evidence.Table) { before = t.GenerationOf(r.Shard) })
-		}
-		switch f.merge(now, r) {
-		case evidence.Rejected:
-			f.counts.rejected++
-			return
-		case evidence.Known:
-			return
-		}
-		f.counts.news++
-		if m := f.roster.byBoot[r.Observer]; m != nil && m.state == Alive {
-			m.heard = now
-		}
-		shard, ok := f.names[r.Shard]
-		if !ok {
-			return
-		}
-		if r.Kind == evidence.Claimed && r.Floor.Generation > before {
-			g, _ := evidence.NewGeneration(r.Shard, r.Floor.Generation)
-			f.deliver(ctx, shard, g, f.subscribers[shard])
-		}
-		f.deliver(ctx, shard, r, f.subscribers[shard])
+		f.heardRecord(ctx, now, r)
 	})
 	if skipped > 0 {
 		f.counts.skipped += uint64(skipped)
 		f.journal.note(zerolog.WarnLevel, "unreadable records were skipped: another version, or corrupt", fmt.Sprint(skipped))
 	}
+}
+
+func (f *fleet) heardRecord(ctx actor.Context, now time.Time, r evidence.Record) {
+	if r.Observer == f.cfg.Boot {
+		f.ownRecord(now, r)
+		return
+	}
+	var before uint64
+	if r.Kind == evidence.Claimed {
+		f.store.locked(func(t *evidence.Table) { before = t.GenerationOf(r.Shard) })
+	}
+	switch f.merge(now, r) {
+	case evidence.Rejected:
+		f.counts.rejected++
+		return
+	case evidence.Known:
+		return
+	}
+	f.counts.news++
+	if m := f.roster.byBoot[r.Observer]; m != nil && m.state == Alive {
+		m.heard = now
+	}
+	shard, ok := f.names[r.Shard]
+	if !ok {
+		return
+	}
+	if r.Kind == evidence.Claimed && r.Floor.Generation > before {
+		g, _ := evidence.NewGeneration(r.Shard, r.Floor.Generation)
+		f.deliver(ctx, shard, g, f.subscribers[shard])
+	}
+	f.deliver(ctx, shard, r, f.subscribers[shard])
 }
 
 // ownRecord is one of this process's registers as another member has it. One that is ahead of it was forged: it is written

@@ -3,6 +3,7 @@ package cluster
 import (
 	"encoding/binary"
 	"maps"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -79,6 +80,25 @@ func (f *fleet) quorum() int {
 		return 0
 	}
 	return max(2, (size+1)/2)
+}
+
+// countFormerPeers notes how many members were alive when a shard's state file was written last.
+func (f *fleet) countFormerPeers(msg *Subscribe) {
+	isOnRoster := func(addr netip.AddrPort) bool {
+		return slices.ContainsFunc(msg.Missing, func(e membership.Entry) bool { return e.Addr == addr })
+	}
+	f.formerPeers = max(f.formerPeers, len(slices.DeleteFunc(slices.Clone(msg.Members), isOnRoster)))
+}
+
+// quorumAtStart is like quorum, but also counts the members that an earlier process knew as alive. A partition may have begun while this
+// member was down. It returns 0 once this member has joined its fleet.
+func (f *fleet) quorumAtStart() int {
+	missing, _ := f.missingMembers()
+	size := 1 + len(missing) + f.formerPeers
+	if f.cfg.Isolated != config.IsolatedAuto || f.joined || size < 3 {
+		return 0
+	}
+	return (size + 1) / 2
 }
 
 // recordLiveMembers records every live member in the membership.Roster.

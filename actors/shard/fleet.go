@@ -114,7 +114,7 @@ func (a *decider) feedJudge(now time.Time) {
 	v := a.election.View()
 	a.judge(now, evidence.Decided{
 		Elected: v.Elected, Floor: v.Floor, Silence: a.mem.settings.Election.SeatTTL(), Seat: v.Seat, Standing: a.election.IdentityConfidence(),
-		IsConfirmedByManager: a.election.IsConfirmedByManager(now), NotRunning: a.hostsNotRunning(), HasYielded: a.election.HasYielded(),
+		IsConfirmedByManager: a.election.IsConfirmedByManager(now), NotRunning: a.hostsNotRunning(now), HasYielded: a.election.HasYielded(),
 	})
 	for _, h := range a.list {
 		o := a.election.Last(h.Host)
@@ -278,7 +278,8 @@ func (a *decider) hearMembers(now time.Time, m *cluster.Members) {
 	}
 	a.mergeRecord(now, election.Learnt{Record: r})
 	a.mem.peers.countHeard(now, len(m.Addrs)+1, m.Quorum)
-	a.judge(now, evidence.MembersHeard{Heard: len(m.Addrs) + 1, Quorum: m.Quorum, TTL: a.mem.settings.Election.TTL, IsStrict: m.IsStrict})
+	a.judge(now, evidence.MembersHeard{Heard: len(m.Addrs) + 1, Quorum: m.Quorum, QuorumAtStart: m.QuorumAtStart,
+		TTL: a.mem.settings.Election.TTL, IsStrict: m.IsStrict})
 }
 
 func (p *peers) countHeard(now time.Time, heard, quorum int) {
@@ -290,17 +291,22 @@ func (p *peers) countHeard(now time.Time, heard, quorum int) {
 	}
 }
 
+// locksOutlastPartition is how long the liveness locks of other members can stay on the primary after a partition. A server drops them
+// after about 22 s, and a partition may take some seconds to spread.
+const locksOutlastPartition = 30 * time.Second
+
 // hostsNotRunning returns the hosts at which no server is known to run, so that none can have been promoted there.
-func (a *decider) hostsNotRunning() (hosts []role.Host) {
+func (a *decider) hostsNotRunning(now time.Time) (hosts []role.Host) {
 	// If enough members are connected to the primary, only the fleet's port is blocked. A machine that reboots is then silent, not cut off.
 	isNetworkWhole := a.mem.peers.membersOnPrimary >= a.mem.peers.quorum
+	isOnlyPortBlocked := isNetworkWhole && now.Sub(a.mem.peers.lostQuorumAt) > locksOutlastPartition
 	for _, h := range a.list {
 		w := a.monitors.hosts[h.Host]
 		// A refused connection is not enough, because a firewall may refuse it.
 		hasShutDown := w != nil && w.shutdownAt.After(w.asked)
 		isStillDown := hasShutDown && (isNetworkWhole || !w.mayBeRunningUnreachable())
 		// A partition would have taken the server away together with the other members.
-		hasCrashed := isNetworkWhole && w != nil && w.asked.After(a.mem.peers.lostQuorumAt)
+		hasCrashed := isOnlyPortBlocked && w != nil && w.asked.After(a.mem.peers.lostQuorumAt)
 		if isStillDown || hasCrashed || a.election.IsUnusedAddress(h.Host) {
 			hosts = append(hosts, h.Host)
 		}

@@ -13,6 +13,9 @@ import (
 type MembersHeard struct {
 	Heard, Quorum int
 	TTL           time.Duration
+	// QuorumAtStart counts the members that only an earlier process has met. It applies until every host has answered once. From then on
+	// the others are down or their port is blocked, and neither may stop writes.
+	QuorumAtStart int
 	// IsStrict is set for isolated = "fence", under which only a host's own answer shows that it was not promoted.
 	IsStrict bool
 }
@@ -34,6 +37,8 @@ type isolation struct {
 	before  uint32 // the floor's timeline when the others were lost
 	why     string // of the last effect
 
+	hasSeenAllHosts bool
+
 	isConfirmedByManager bool        // of Decided
 	notRunning           []role.Host // of Decided
 }
@@ -47,6 +52,10 @@ func (j *Judge) hear(e MembersHeard) {
 
 // settleIsolation says whether the shard is to grant writes, if that is new.
 func (j *Judge) settleIsolation() {
+	hasNeverAnswered := func(h *host) bool { return h.last.Asked.IsZero() && !slices.Contains(j.isolation.notRunning, h.name) }
+	if len(j.hosts) > 0 && !slices.ContainsFunc(j.hosts, hasNeverAnswered) {
+		j.isolation.hasSeenAllHosts = true
+	}
 	if why := j.alone(); why != j.isolation.why {
 		j.isolation.why = why
 		j.emit(Isolated{why})
@@ -58,7 +67,11 @@ func (j *Judge) settleIsolation() {
 // docs/dev/decisions/0133-a-cut-off-member-stops.md for the further exceptions of isolated = "auto".
 func (j *Judge) alone() string {
 	i := &j.isolation
-	if i.members.Heard >= i.members.Quorum {
+	quorum := i.members.Quorum
+	if !i.hasSeenAllHosts {
+		quorum = max(quorum, i.members.QuorumAtStart)
+	}
+	if i.members.Heard >= quorum {
 		return ""
 	}
 	primary := j.find(j.elected)

@@ -3,6 +3,7 @@ package failover
 import (
 	"errors"
 	"fmt"
+	"syscall"
 	"testing"
 	"time"
 
@@ -158,4 +159,25 @@ func TestHoldEndsWhenTheOnlyAddressOfThePrimaryMoves(t *testing.T) {
 	})
 	virtual.Lead(next.Addr())
 	g.Writes(next)
+}
+
+// A member is frozen from before the promotion until it is undone. The report of that promotion then still lies in its socket.
+func TestThawedMemberRepeatsNoUndonePromotion(t *testing.T) {
+	t.Parallel()
+	l := StartFleet(t, fleet.Config{})
+	primary, standby, frozen := l.Servers[0], l.Servers[1], l.Members[2]
+	Freeze(t, frozen)
+	frozenAt := time.Now()
+	Promoted(t, standby.Node)
+	ShardShows(t, l.Members[0], "hint", "ACCEPT main")
+	Must(t, standby.Rebuild(t.Context(), primary.Node))
+	for _, m := range l.Members[:2] {
+		ShardShows(t, m, "elected", primary.Front)
+	}
+	Await(t, "the standstill is long", func() bool { return time.Since(frozenAt) > 8*time.Second })
+	Must(t, frozen.Signal(syscall.SIGCONT))
+	WriteAll(t, l, 1, primary)
+	for _, m := range l.Members {
+		Same(t, "reports of the promotion at "+m.Name, len(m.Lines(frozenAt.Add(8*time.Second), "shard: view", "on timeline 2")), 0)
+	}
 }

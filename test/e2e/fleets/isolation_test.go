@@ -147,6 +147,26 @@ func TestCutOffMemberStopsByDefault(t *testing.T) {
 	}
 }
 
+// The partition begins while the member is down, so only its state file knows of the others.
+func TestMemberThatStartsInAPartitionStops(t *testing.T) {
+	t.Parallel()
+	p := &planned{t: t, Lab: StartFleet(t, fleet.Config{Change: smallestFleet, Lines: LoginWait})}
+	old, next, cut := p.Servers[0], p.Servers[1], p.Members[0]
+	Must(t, errors.Join(cut.Stop(), p.Net.Cut(cut.Name, p.ServerName(next))))
+	for _, m := range p.Members[1:] {
+		Must(t, errors.Join(p.Net.Cut(cut.Name, m.Name), p.Net.Cut(m.Name, p.ServerName(old))))
+	}
+	Promoted(t, next.Node)
+	Must(t, cut.Start(t.Context()))
+	w := p.writersAt(cut, "transaction")
+	ShardShows(t, cut, "hint", "DISMISS")
+	const pastTheFirstElection = 12 * time.Second
+	Same(t, "the old primary gets no rows", poll.Stays(pastTheFirstElection, func() bool { return rowsOn(t, old) == 0 }), true)
+
+	Must(t, errors.Join(old.Kill(), p.Net.HealAll()))
+	p.write(next, w)
+}
+
 // Each of these lets a member that is cut off with the primary write, and its end stops the member again.
 func TestWhatLiftsTheFence(t *testing.T) {
 	t.Parallel()
@@ -233,7 +253,10 @@ func TestDefaultFenceSparesHealthyFleets(t *testing.T) {
 		"the port gets blocked, and the standby's machine fails": {trouble: func(p *planned) {
 			p.blockFleetPortAndNotice()
 			Must(p.t, p.Servers[1].Freeze())
-			p.keepWriting(p.Members...)
+			ShardShows(p.t, p.Members[0], "elected", "NULL") // A partition in two steps would look the same so far.
+			for _, m := range p.Members {
+				ShardShows(p.t, m, "elected", p.Servers[0].Front)
+			}
 			Must(p.t, p.Servers[1].Kill())
 		}},
 	} {
