@@ -98,6 +98,13 @@ func (c *addressChecks) primary() *role.Identity {
 	return c.last
 }
 
+// lacksSender reports whether the primary has lost a WAL sender, and has gained none since.
+func (c *addressChecks) lacksSender() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return !c.senderLostAt.IsZero()
+}
+
 // checkAddress logs in, and returns the server's answer if the new connection leads to another server than the primary that the monitor
 // watches. It blocks for a login and a probe, or until ctx ends. A server that has refused the password does not get it again.
 func checkAddress(ctx context.Context, cfg Config, primary *role.Identity) (other *Observed, f *failure) {

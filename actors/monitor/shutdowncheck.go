@@ -31,7 +31,13 @@ func (w *worker) watchNewConnections(ctx context.Context, cfg Config, checks *ad
 		if w.unused.Load() && n%idleShutdownCheckDivisor != 0 {
 			continue
 		}
-		other, f := tryNewConnection(ctx, cfg, checks.primary())
+		primary := checks.primary()
+		// PAM, LDAP and RADIUS may lock an account whose password has changed, if every member tries the old one. So they get it only when
+		// there is a sign of a failover.
+		if cfg.Refusals.SawCleartextPrompt(cfg.User, cfg.Database) && !checks.lacksSender() {
+			primary = nil
+		}
+		other, f := tryNewConnection(ctx, cfg, primary)
 		switch {
 		case other != nil:
 			w.report(addressMoved{w, other})
