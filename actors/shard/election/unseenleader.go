@@ -33,10 +33,16 @@ func (r *report) namesUnseenLeader(m *Machine) bool {
 	hasChangedLeader := m.record.Leaders.Find(func(l shardstate.ManagerLeader) bool {
 		return l.Manager == r.Manager && l.Timeline == floor && l.Name != r.Leader.Name
 	}) != nil
-	// A first report shows a change only by its timeline, or by having been pushed. It must name one of the hosts, because any other name
-	// may be the manager's name for the very server that is writable.
-	announcesChange := r.Timeline > floor || r.Pushes && r.floor == floor
-	return hasChangedLeader || announcesChange && len(named) > 0
+	// A first report shows a change only by its timeline, or by having been pushed. A name that is not listed may be the manager's name for
+	// the very server that is writable. But a script often pushes only at a failover, so it is believed unless the only host may be virtual.
+	isPushedNow := r.Pushes && r.floor == floor
+	isListed := len(named) > 0
+	return hasChangedLeader || r.Timeline > floor && isListed || isPushedNow && (isListed || m.hosts.hasSeveralNames())
+}
+
+// hasSeveralNames reports whether the settings list more than one host. One name may have several addresses.
+func (l shardHosts) hasSeveralNames() bool {
+	return slices.ContainsFunc(l, func(h *host) bool { return h.Name != l[0].Name })
 }
 
 // disprovesPromotion reports whether the host answers, and not as a server that was promoted beyond the floor. A host with the role replica

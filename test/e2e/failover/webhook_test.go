@@ -30,11 +30,10 @@ func TestWebhook(t *testing.T) {
 	post("wrong", "", 1, http.StatusUnauthorized)
 	post("", "", 1, http.StatusUnauthorized)
 	post(secret, "no port", 1, http.StatusBadRequest)
-	post(secret, "192.0.2.1:5432", 1, http.StatusAccepted)
-	if hint := g.Shard()["hint"]; !strings.Contains(hint, "is not followed") {
-		t.Errorf("hint %q", hint)
-	}
 	g.Writes(g.Node)
+	unlisted := FreeAddr(t)
+	post(secret, unlisted, 1, http.StatusOK) // A script's first report may be that of a failover.
+	g.NoPrimary("The cluster manager has made " + unlisted + " the primary")
 	post(secret, next.Addr(), 2, http.StatusOK)
 	post(secret, next.Addr(), 2, http.StatusOK)
 	post(secret, g.Node.Addr(), 1, http.StatusConflict)
