@@ -141,7 +141,7 @@ func parseEvent(t *testing.T, now time.Time, line string, seq uint64) Event {
 		Decode(Append(Header(), now, r), now, func(r Record) { e.Record = r })
 		return e
 	case "heard": // so many members, of a quorum of two
-		return MembersHeard{int(number(t, f[1])), 2, 3 * time.Second, !slices.Contains(f, "auto")}
+		return MembersHeard{Heard: int(number(t, f[1])), Quorum: 2, TTL: 3 * time.Second, IsStrict: !slices.Contains(f, "auto")}
 	case "generation":
 		return GenerationKnown{number(t, f[1])}
 	case "order": // given at another member, so long ago
