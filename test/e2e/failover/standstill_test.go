@@ -11,9 +11,10 @@ import (
 )
 
 // A process that was frozen while a standby was promoted beside the living primary grants no write on the old one when it goes
-// on: what it knew is void, and the hosts are asked first. The election waits a second for them, which a busy machine can exceed.
+// on: what it knew is void, and the hosts are asked first.
 func TestTimedFrozenProcess(t *testing.T) {
-	l := StartFleet(t, fleet.Config{Members: 1, Alone: true, Change: Sharded(product.Section{"role_check_interval": "500ms", "evidence_ttl": "1s"})})
+	l := StartFleet(t, fleet.Config{Members: 1, Alone: true, Follows: true,
+		Change: Sharded(product.Section{"role_check_interval": "500ms", "evidence_ttl": "1s"})})
 	m, old, next := l.Members[0], l.Servers[0], l.Servers[1]
 	for round := range 3 {
 		if round > 0 {
