@@ -295,6 +295,10 @@ func (w *process) dial(ctx context.Context, _, address string) (net.Conn, error)
 }
 
 func (w *process) connectTo(ctx context.Context, address string) (*clientEnd, *server, error) {
+	// A dial whose context has ended sends nothing. It takes no number either, because it would race with the dial that replaces it.
+	if err := ctx.Err(); err != nil {
+		return nil, nil, dialError(err)
+	}
 	w.mu.Lock()
 	w.dials++
 	n := w.dials
