@@ -238,6 +238,23 @@ func TestSwitchoverIsGivenUp(t *testing.T) {
 	}
 }
 
+// An operator who promotes a standby and leaves the old primary running has caused a hold, which outlasts the command.
+func TestAbortedSwitchoverSaysThatWritesAreHeld(t *testing.T) {
+	fleetTest(t, func(t *testing.T, p, b *process, _ *fakeFleet, m *fakeMember) {
+		atRest(p, b)
+		row := []string{"yes", oldPrimary, oldPrimary, "0", "0"}
+		m.script = scripted(&row)
+		o := p.switchOver("SWITCHOVER main 5")
+		time.Sleep(time.Second)
+		p.shards[0].set(func(s *fakeShard) {
+			s.row.Held.Candidate = newPrimary
+			s.row.View.Hint = "Stop the old primary."
+		})
+		time.Sleep(5 * time.Second)
+		has(t, o.last(), "was aborted, but writes still wait", "Stop the old primary.", "!writes resume")
+	})
+}
+
 // The operator's cancel, leaving, and the end of the process end it as well.
 func TestSwitchoverEndsWithItsSession(t *testing.T) {
 	for name, c := range map[string]struct {

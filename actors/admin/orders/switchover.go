@@ -213,8 +213,26 @@ func (w *switching) abort(err error) error {
 	e := ask.ToClientError(err)
 	w.x.orders.log.Warn().Str("shard", w.shard).Str("from", w.from).Str("reason", ask.ErrorAsOneLine(e)).Msg("switchover: given up, writes resume")
 	given := pgerr.ConsoleError("SWITCHOVER of shard " + w.shard + " was aborted, writes resume")
+	hint := e.Hint
+	if holdHint := w.holdHint(ctx); holdHint != "" {
+		given, hint = pgerr.ConsoleError("SWITCHOVER of shard "+w.shard+" was aborted, but writes still wait"), holdHint
+	}
 	if e.Code != given.Code { // a cancel, the end of the process
 		return e.WithDetail(given.Message)
 	}
-	return given.WithDetail(strings.TrimSuffix(e.Message+"\n"+e.Detail, "\n")).WithHint(e.Hint)
+	return given.WithDetail(strings.TrimSuffix(e.Message+"\n"+e.Detail, "\n")).WithHint(hint)
+}
+
+// holdHint returns the shard's hint if the election keeps writes from a promoted server, and otherwise "". That happens if the operator
+// has left the old primary running.
+func (w *switching) holdHint(ctx context.Context) string {
+	ref, ok := w.x.orders.findShardByAnyName(w.shard)
+	if !ok {
+		return ""
+	}
+	row, ok := ask.FetchShardRow(ctx, w.x.orders.ops, ref)
+	if !ok || row.Held.Candidate == "" {
+		return ""
+	}
+	return row.View.Hint
 }
