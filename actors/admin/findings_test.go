@@ -166,14 +166,16 @@ func TestMemberThatIsCutOffAdvisesNoPromotion(t *testing.T) {
 		f.description.Alive = 1
 		f.description.Members[1].State = cluster.Dead
 		f.mu.Unlock()
-		has(t, p.leadsWith(t, "This Fencepost process, a, is cut off"), "sends no writes to shard main", "port 7946", "Promote nothing", "!promote a standby")
+		has(t, p.leadsWith(t, "This Fencepost process, a, is cut off"), "sends no writes to shard main", "port 7946", "Promote nothing",
+			"!promote a standby", "!go on writing")
 
 		f.mu.Lock()
 		f.description.Size = 1 // the default
 		f.mu.Unlock()
 		p.calm()
 		p.shards[0].set(func(s *fakeShard) { s.row.Hosts[1].Failure = role.Fact{At: time.Now(), Why: "timeout"} })
-		has(t, fetch(p, "/", ""), "still sends the writes of shard main to 10.0.0.1:5433", "leave it in Fencepost's hosts", "!remove it")
+		has(t, fetch(p, "/", ""), "still sends the writes of shard main to 10.0.0.1:5433", "leave it in Fencepost's hosts", "!remove it",
+			"its connected clients go on writing")
 		has(t, fetch(p, "/", "text/html"), ">unreachable<")
 	})
 }

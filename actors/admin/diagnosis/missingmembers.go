@@ -58,7 +58,12 @@ func findCutOff(c *ruleRun) {
 	f.addFact("Each Fencepost process is a member of the fleet. This one is in contact with %d of %s. "+
 		"It may miss a failover, and what it then writes to the old primary is lost.", d.Alive-1, humanize.CountWithNoun(d.Alive-1+len(f.affectedNames), "other member"))
 	f.addStep("Run fencepost explain on another member. Do not promote a server or run FORGET because of what this member sees.")
-	f.addStep("If the others work, take this member out of the load balancer. Stop it too, because its connected clients go on writing. If they are down, start them.")
+	stopIt := ""
+	mayMissFailover := func(s shardDiagnosis) bool { return !s.Static && sendsWrites(s) }
+	if slices.ContainsFunc(c.shards, mayMissFailover) {
+		stopIt = " Stop it too, because its connected clients go on writing."
+	}
+	f.addStep("If the others work, take this member out of the load balancer.%s If they are down, start them.", stopIt)
 	f.addStep("If the other members use a different primary, save the data of this member's primary before anything rewinds it.")
 	f.addStep("Check the network between the members, for TCP and UDP on port %s. This member rejoins by itself.", strings.Join(sortedUnique(ports), ", "))
 	f.adviseOnJoin(d)
@@ -106,13 +111,15 @@ func (f *Finding) adviseOnJoin(d *cluster.Description) {
 	}
 }
 
+func sendsWrites(d shardDiagnosis) bool { return d.View.Elected != "" && d.State != health.Failover }
+
 // describeWriteTargets returns facts that say where this member sends each shard's writes, for at most maxListedItems shards. That is the
 // most important information about a member that is cut off.
 func (c *ruleRun) describeWriteTargets() (facts []string) {
 	for _, d := range c.shards {
 		switch {
 		case AllHostsConfiguredAsReplicas(d.Row):
-		case d.View.Elected == "" || d.State == health.Failover:
+		case !sendsWrites(d):
 			facts = append(facts, fmt.Sprintf("It sends no writes to shard %s at the moment.", d.Name))
 		default:
 			facts = append(facts, fmt.Sprintf("It still sends the writes of shard %s to %s.", d.Name, d.View.Elected))
