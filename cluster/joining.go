@@ -98,7 +98,8 @@ func (f *fleet) joinedRound(ctx actor.Context, now time.Time, msg *joined) {
 
 // becomeReady says Ready when it is time to.
 func (f *fleet) becomeReady(ctx actor.Context, now time.Time) {
-	if !f.ready && (!f.awaitsPause && (f.joined || f.cfg.alone(f.expected)) || !now.Before(f.endOfJoinWait())) {
+	knowsFleet := !f.awaitsPause && (f.joined || f.cfg.alone(f.expected))
+	if !f.ready && (knowsFleet || !now.Before(f.endOfJoinWait())) {
 		f.ready = true
 		f.store.ready.Store(true)
 		f.store.orders.markSynced()

@@ -173,7 +173,8 @@ func hasOnlyLocalHosts(section *config.Shard) bool {
 	isRemote := func(h config.Host) bool {
 		name, _, err := net.SplitHostPort(h.CanonicalAddr())
 		ip, _ := netip.ParseAddr(name) // It is zero for a name.
-		return err != nil || !ip.IsLoopback() && name != "localhost" && !strings.HasPrefix(name, "/")
+		isLocal := ip.IsLoopback() || name == "localhost" || strings.HasPrefix(name, "/")
+		return err != nil || !isLocal
 	}
 	return len(section.Hosts) > 0 && !slices.ContainsFunc(section.Hosts, isRemote)
 }

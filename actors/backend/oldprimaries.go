@@ -40,7 +40,7 @@ type oldPrimaries struct {
 	hosts []*hostTimeline
 }
 
-// hostTimeline is what the logins to one host have shown.
+// hostTimeline holds the results of the logins to one host.
 type hostTimeline struct {
 	addr             string
 	identity         role.Identity // the host's last answer; zero if there was none

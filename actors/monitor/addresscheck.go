@@ -51,7 +51,8 @@ func (c *addressChecks) record(now time.Time, id role.Identity) {
 	case id.PrimarySenders > before.PrimarySenders:
 		c.senderLostAt = time.Time{}
 	}
-	if hasLostSender || c.hasWritten && id.NoSenders && !wasLoneWriter {
+	isLoneWriter := c.hasWritten && id.NoSenders
+	if hasLostSender || (isLoneWriter && !wasLoneWriter) {
 		select {
 		case c.pauseShrank <- struct{}{}:
 		default:

@@ -88,7 +88,8 @@ func (p *pause) active() bool { return p.id != "" && !p.ended }
 // one that moves to the successor, so it does not count on a later timeline.
 func (p *pause) primary(v electedServer) role.Host {
 	isOnPausedTimeline := p.of.Host == "" || v.Evidence.Timeline == p.of.Timeline
-	if p.active() && (v.Evidence.SameServer(p.of) || isOnPausedTimeline && v.isAt(p.from)) {
+	isAtPausedAddress := isOnPausedTimeline && v.isAt(p.from)
+	if p.active() && (v.Evidence.SameServer(p.of) || isAtPausedAddress) {
 		return p.from
 	}
 	return v.Elected

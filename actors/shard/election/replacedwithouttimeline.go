@@ -191,8 +191,12 @@ func (m *Machine) primaryAddressMovedTo(h *host) bool {
 	for _, address := range m.hosts {
 		isOldPrimary := address.lastIdentified.SameServer(m.route.lastElected)
 		isPromoted := !isOldPrimary && address.lastIdentified.SameServer(h.rec.Evidence())
-		hasMoved = hasMoved || isPromoted && address.ledToPrimary
-		isVirtual = isVirtual || isOldPrimary || isPromoted && !address.ledToPrimary
+		switch {
+		case isPromoted && address.ledToPrimary:
+			hasMoved = true
+		case isPromoted, isOldPrimary:
+			isVirtual = true
+		}
 	}
 	return hasMoved && isVirtual
 }

@@ -37,7 +37,9 @@ func (r *report) namesUnseenLeader(m *Machine) bool {
 	// the very server that is writable. But a script often pushes only at a failover, so it is believed unless the only host may be virtual.
 	isPushedNow := r.Pushes && r.floor == floor
 	isListed := len(named) > 0
-	return hasChangedLeader || r.Timeline > floor && isListed || isPushedNow && (isListed || m.hosts.hasSeveralNames())
+	hasLaterTimeline := r.Timeline > floor && isListed
+	isCrediblePush := isPushedNow && (isListed || m.hosts.hasSeveralNames())
+	return hasChangedLeader || hasLaterTimeline || isCrediblePush
 }
 
 // hasSeveralNames reports whether the settings list more than one host. One name may have several addresses.
