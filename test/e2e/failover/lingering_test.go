@@ -91,3 +91,24 @@ func checkProcessesPauseTogether(t *testing.T, from, to string) {
 		t.Errorf("SWITCHOVER: %s, %v", got, err)
 	}
 }
+
+// The tests of package dropin show the same for a pgbouncer.ini.
+func TestPlainPauseCoversTheOldProcess(t *testing.T) {
+	t.Parallel()
+	_, lines := upgradable(t)
+	g := NewGroup(t, Front{Standbys: 1, Lines: lines})
+	c := MustLogin(t, g.Transaction())
+	defer c.Terminate()
+	successor(g, g.Pooler.Process(), g.Pooler.LogFile())
+	console := g.Console()
+	defer console.Terminate()
+	const count = "SELECT count(*)::text FROM written WHERE who = 'paused'"
+
+	console.Does(t, "PAUSE")
+	write := delayed(t, func() (string, error) { return c.Query("INSERT INTO written (who, n) VALUES ('paused', 1)") })
+	Same(t, "rows during the pause", g.Value(count), "0")
+	console.Does(t, "RESUME")
+	_, err := write()
+	Must(t, err)
+	Same(t, "rows after RESUME", g.Value(count), "1")
+}
