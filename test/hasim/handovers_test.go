@@ -134,6 +134,8 @@ func TestPastHistoriesWithHandovers(t *testing.T) {
 		{seed: 106001558},                       // ACCEPT is for a server that has died, while another is on hold
 		{seed: 108000508},                       // at a start, two promoted servers reject the monitor and admit a pool
 		{seed: 6292, withFullDisks: true},       // The simulated fleet filed a renamed shard's floor under the old name.
+		// A standby's answer from before its promotion passed for that of the rebuilt server.
+		{seed: 8645, fresh: true, withForks: true, withFullDisks: true},
 	} {
 		past.resolves = resolvesByDefault(past.seed)
 		past.withHolds = past.resolves

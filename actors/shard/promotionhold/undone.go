@@ -49,6 +49,9 @@ func (c *PendingPromotion) countSendersOfOldPrimary(sh *ShardSnapshot) {
 // from a standby that has never left the old primary, and to which an address for readers has moved.
 func (c *PendingPromotion) wasRebuiltAsStandbyOf(sh *ShardSnapshot, s, old *Server) bool {
 	o := s.LastObservation
+	if !o.Asked.After(c.seenAt) { // Another member has reported the promotion, and this answer may be older than that.
+		return false
+	}
 	isOnOldTimeline := o.Verdict == role.InRecovery && o.Timeline == old.LastWritable.Timeline
 	isRestarted := o.Started.After(c.seenAt) || !sh.FloorSeenAt.IsZero() && o.Started.After(sh.FloorSeenAt)
 	return isOnOldTimeline && isRestarted && sh.Servers.streamsFrom(s, old)
