@@ -19,6 +19,8 @@ const (
 	addressPauseDivisor = 20
 	// loneWriterPause is the pause while a primary without WAL senders takes writes. Such a primary gives no sign of being replaced.
 	loneWriterPause = time.Second
+	// requestedPause is the pause before a check that the shard has asked for.
+	requestedPause = 2 * time.Second
 )
 
 // addressChecks decides from the monitor's probes when its address is checked next. The worker records the probes, and the goroutine of
@@ -31,6 +33,7 @@ type addressChecks struct {
 	last         *role.Identity // the last answer to a probe; nil before the first
 	hasWritten   bool           // a transaction that wrote has ended between the last two probes
 	senderLostAt time.Time      // when the number of WAL senders fell; zero if it has risen since
+	isRequested  bool           // the shard has sent CheckAddress since the last check
 }
 
 // record takes the answer to a probe.
@@ -53,11 +56,32 @@ func (c *addressChecks) record(now time.Time, id role.Identity) {
 	}
 	isLoneWriter := c.hasWritten && id.NoSenders
 	if hasLostSender || (isLoneWriter && !wasLoneWriter) {
-		select {
-		case c.pauseShrank <- struct{}{}:
-		default:
-		}
+		c.wake()
 	}
+}
+
+func (c *addressChecks) wake() {
+	select {
+	case c.pauseShrank <- struct{}{}:
+	default:
+	}
+}
+
+// request takes the shard's CheckAddress.
+func (c *addressChecks) request() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.isRequested = true
+	c.wake()
+}
+
+// takeRequest reports whether the shard has asked for a check since the last call.
+func (c *addressChecks) takeRequest() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	wasRequested := c.isRequested
+	c.isRequested = false
+	return wasRequested
 }
 
 // pause returns the present pause between two checks, which is at most longest.
@@ -65,6 +89,9 @@ func (c *addressChecks) pause(now time.Time, longest time.Duration) time.Duratio
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	pause := longest
+	if c.isRequested {
+		pause = min(pause, requestedPause)
+	}
 	if c.hasWritten && c.last.NoSenders {
 		pause = min(pause, loneWriterPause)
 	}
@@ -127,8 +154,9 @@ func checkAddress(ctx context.Context, cfg Config, primary *role.Identity) (othe
 		return nil, nil
 	}
 	l.terminate()
-	// The timeline and the role still show a move if the monitor may not read the start time.
-	if found.Started.Equal(primary.Started) && found.Timeline == primary.Timeline && !found.InRecovery {
+	// The history and the role still show a move if the monitor may not read the start time.
+	hasSameHistory := found.SystemID == primary.SystemID && found.Timeline == primary.Timeline
+	if found.Started.Equal(primary.Started) && hasSameHistory && !found.InRecovery {
 		return nil, nil
 	}
 	other = &Observed{found.Observation(cfg.Host, role.Probe, asked, time.Now())}

@@ -31,6 +31,9 @@ type (
 		// that a host with slow logins is still watched most of the time.
 		Routine bool
 	}
+	// CheckAddress has the monitor of a server out of recovery find out soon whether its address leads to another server by now. The
+	// monitor keeps its connection meanwhile, because a full server would not let it in again.
+	CheckAddress struct{}
 	// ListMarks asks for Marks. Nothing answers while the monitor has no marked connection, or if the server refuses the query.
 	ListMarks struct{}
 	// Close ends the monitor: it closes its connection and stops. Its parent gets Terminated.

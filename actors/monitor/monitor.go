@@ -114,6 +114,8 @@ func (m *monitor) Receive(ctx actor.Context) {
 	case *ListMarks:
 		m.worker.mustListMarks.Store(true)
 		m.execute(ctx, now, m.machine.probeNow(now))
+	case *CheckAddress:
+		m.worker.mustCheckAddress.Store(true)
 	case *Marks:
 		m.execute(ctx, now, []effect{msg})
 	case *Mode:

@@ -28,13 +28,16 @@ func (w *worker) watchNewConnections(ctx context.Context, cfg Config, checks *ad
 		if time.Since(rejectedAt) < cfg.Knock {
 			continue
 		}
-		if w.unused.Load() && n%idleShutdownCheckDivisor != 0 {
+		isRequested := checks.takeRequest()
+		isThinnedOut := w.unused.Load() && n%idleShutdownCheckDivisor != 0
+		if isThinnedOut && !isRequested {
 			continue
 		}
 		primary := checks.primary()
 		// PAM, LDAP and RADIUS may lock an account whose password has changed, if every member tries the old one. So they get it only when
 		// there is a sign of a failover.
-		if cfg.Refusals.SawCleartextPrompt(cfg.User, cfg.Database) && !checks.lacksSender() {
+		hasSignOfFailover := isRequested || checks.lacksSender()
+		if cfg.Refusals.SawCleartextPrompt(cfg.User, cfg.Database) && !hasSignOfFailover {
 			primary = nil
 		}
 		other, f := tryNewConnection(ctx, cfg, primary)

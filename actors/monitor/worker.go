@@ -26,6 +26,8 @@ type worker struct {
 	mayPing atomic.Bool
 	// mustListMarks is set by the actor. The marks are listed after the next probe, so that they do not delay its answer.
 	mustListMarks atomic.Bool
+	// mustCheckAddress is set by the actor, and passed on to addressChecks with the next probe.
+	mustCheckAddress atomic.Bool
 
 	rejected bool               // the last login was
 	database string             // in which the monitor's own login succeeded last
@@ -101,6 +103,9 @@ func (w *worker) do(j job) any {
 	}
 	if senseless == nil {
 		w.addressChecks.record(time.Now(), id)
+	}
+	if w.mustCheckAddress.Swap(false) {
+		w.addressChecks.request()
 	}
 	return probed{w, id, senseless}
 }

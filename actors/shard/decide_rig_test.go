@@ -201,7 +201,7 @@ func (p *place) monitorProps(c monitor.Config) *actor.Props {
 		switch msg := ctx.Message().(type) {
 		case *monitor.ProbeNow:
 			m.probes++
-		case *monitor.Reconnect:
+		case *monitor.Reconnect, *monitor.CheckAddress:
 			m.anew++
 		case *monitor.Mode:
 			m.modes = append(m.modes, *msg)

@@ -70,7 +70,7 @@ func (a *decider) electionEffect(now, at time.Time, e election.Effect) {
 		a.logTransition(now, zerolog.WarnLevel, "disagreement", "", "the hosts belong to different clusters: "+e.Which)
 	case election.Outrun:
 		a.logTransition(now, zerolog.WarnLevel, "outrun", e.Host, fmt.Sprintf("a newer connection to this address leads to another server (%s, timeline %d) than the monitor's connection, so the monitor reconnects", e.Newer.Verdict, e.Newer.Timeline))
-		a.monitors.reconnect(a.ctx, e.Host, &monitor.Reconnect{Before: e.Newer.Dialled})
+		a.monitors.send(a.ctx, e.Host, &monitor.Reconnect{Before: e.Newer.Dialled})
 	case election.SourceChanged, election.Deposed, election.Noticed:
 		a.sources.effect(now, e)
 	case election.ProbeNow:

@@ -118,8 +118,8 @@ func (m *monitors) probeAll(ctx actor.Context) {
 	}
 }
 
-// reconnect has the host's monitor connect anew if its connection was dialled before a time.
-func (m *monitors) reconnect(ctx actor.Context, h role.Host, order *monitor.Reconnect) {
+// send gives an order to the host's monitor, if it has one.
+func (m *monitors) send(ctx actor.Context, h role.Host, order any) {
 	if w := m.hosts[h]; w != nil && w.pid != nil {
 		ctx.Send(w.pid, order)
 	}

@@ -52,6 +52,8 @@ type (
 		IsRejection bool
 		// IsFull says that the reason for that refusal was a limit on connections.
 		IsFull bool
+		// IsUnauthorized says that the reason was the password, the role or pg_hba.conf.
+		IsUnauthorized bool
 		// HasNoAddress says that the name server has answered, and knows no address for the host's name.
 		HasNoAddress bool
 	}

@@ -98,9 +98,6 @@ func (m *Machine) AssessmentForPeers(o role.Observation) role.SendingMemberConcl
 // after a promotion is not reported, because most such waits end in an ordinary failover.
 func (m *Machine) WriteHoldStatus() WriteHoldStatus { return m.held }
 
-// PromotionSeenAt returns when this process learnt of the last promotion, or zero. See promotionhold.PendingPromotion.SeenAt for when it is cleared.
-func (m *Machine) PromotionSeenAt() time.Time { return m.contest.SeenAt() }
-
 // computeHoldStatus finds the writable server that is kept from getting writes, for WriteHoldStatus. If there are several, one whose
 // promotion is contested takes precedence over one that is banned from the election.
 func (m *Machine) computeHoldStatus() (found WriteHoldStatus) {
