@@ -248,7 +248,9 @@ func (m *Machine) apply(ev Event) {
 			mayStillAnswer := m.now.Before(m.retryUntil) || e.IsRejection && m.now.Before(m.waitUntil)
 			h.wasProbed = h.wasProbed || !mayStillAnswer
 			h.isPortClosed = false
-			h.isFull = e.IsFull
+			// A server that was out of reach may have come back as a standby with other rules for logins.
+			hasRunThroughout := h.rejectsMonitor || (h.unreachableSince.IsZero() && !h.lastIdentified.Asked.IsZero())
+			h.rejectsMonitor = e.IsFull || (e.IsUnauthorized && hasRunThroughout)
 			h.hasNoAddress = e.HasNoAddress
 			h.unansweredAt = m.at(e.At)
 			h.markUnreachable(m.at(e.At))

@@ -44,7 +44,7 @@ type host struct {
 	rec            role.Record
 	wasProbed      bool               // a probe has finished or failed since the host was added and since the last Machine.askAnew
 	isPortClosed   bool               // its last attempt to connect was refused without a word from a server
-	isFull         bool               // see Failed.IsFull
+	rejectsMonitor bool               // see promotionhold.Server.RejectsMonitor
 	leftDNS        bool               // its address has disappeared from DNS
 	lastIdentified role.Observation   // its last answer with a system identifier; Asked is zero if there was none
 	isForeign      bool               // its last answer with a system identifier came from another cluster

@@ -27,6 +27,7 @@ func (m *Machine) observed(o role.Observation) {
 			return
 		}
 		h.wasProbed = true
+		h.rejectsMonitor = h.rejectsMonitor && o.Source != role.Probe
 		m.startFirstElectionTimer(o)
 		m.trackBannedServer(o)
 		believed, newer := h.flows.believes(o)
@@ -120,9 +121,11 @@ func (m *Machine) refused(h *host, e Refused) {
 		h.rec.Fail(m.at(e.At), "it refused a connection with "+e.Code)
 	case !e.AfterLoss:
 		h.refusedAt = m.at(e.At)
+		h.rejectsMonitor = false
 		h.rec.Fail(m.at(e.At), refusal(e.Code))
 	default:
 		h.refusedAt = m.at(e.At)
+		h.rejectsMonitor = false
 		h.rec.RefusedAfterLoss(m.at(e.At), refusal(e.Code)+" right after one was lost")
 	}
 }

@@ -73,7 +73,7 @@ func (m *Machine) holdServer(h *host) *promotionhold.Server {
 		IsNamedByManagerOrDNS: m.sources.names(h) || m.primaryNameMovedTo(h) || m.primaryAddressMovedTo(h),
 		HasStoppedWriting:     hasStopped,
 		IsResponsive:          !hasStopped && !h.unansweredAt.After(writable.Answered),
-		IsFull:                h.isFull,
+		RejectsMonitor:        h.rejectsMonitor,
 		AnswerDeadline:        heard.Add(m.cfg.UnhealthyAfter),
 		UnreachableSince:      h.unreachableSince,
 		HostHistory:           &h.HostHistory,

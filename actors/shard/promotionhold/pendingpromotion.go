@@ -25,7 +25,7 @@ type PendingPromotion struct {
 	timeline uint32
 	// seenAt is when this process learnt of the promotion.
 	seenAt time.Time
-	// oldPrimary has answered as writable to a probe sent after seenAt. It is "" until a host has done so.
+	// oldPrimary has answered as writable to a probe sent after seenAt, or rejects the monitor. It is "" until a host has done so.
 	oldPrimary role.Host
 	// stalePromotions are the promotions of servers that lack commits from well before their promotion.
 	stalePromotions []stalePromotion
@@ -108,9 +108,7 @@ func (c *PendingPromotion) Update(sh *ShardSnapshot) {
 	}
 	for _, s := range sh.Servers {
 		answeredSince := c.isReplacedPrimary(sh, s) && s.LastWritable.Asked.After(c.seenAt) && !s.HasStoppedWriting
-		// After a restart of this process, the last primary may have no room for the monitor while its other clients write on.
-		isTooFullToAnswer := s.IsFull && s.LastObservation.Asked.IsZero() && s.Host == c.lastPrimary(sh)
-		if (answeredSince || isTooFullToAnswer) && c.WritableOldPrimary(sh) == nil {
+		if (answeredSince || c.isOldPrimaryThatCannotBeAsked(sh, s)) && c.WritableOldPrimary(sh) == nil {
 			c.oldPrimary = s.Host
 		}
 	}
@@ -119,6 +117,17 @@ func (c *PendingPromotion) Update(sh *ShardSnapshot) {
 	if stale := c.stalePromotionTo(c.timeline); stale != nil && !stale.contested {
 		stale.contested = c.WritableOldPrimary(sh) != nil || slices.ContainsFunc(c.peerReports, sh.isCurrentReport)
 	}
+}
+
+// isOldPrimaryThatCannotBeAsked reports whether s is the replaced primary, and rejects the monitor while its other clients write on.
+func (c *PendingPromotion) isOldPrimaryThatCannotBeAsked(sh *ShardSnapshot, s *Server) bool {
+	if !s.RejectsMonitor {
+		return false
+	}
+	if s.LastObservation.Asked.IsZero() { // This process has been restarted, or has stood still.
+		return s.Host == c.lastPrimary(sh)
+	}
+	return c.isReplacedPrimary(sh, s) && !s.HasStoppedWriting
 }
 
 // WasContested reports whether any member has seen the old primary take writes since a promotion that is not settled yet.

@@ -55,8 +55,8 @@ type Server struct {
 	// IsResponsive is set if the server can be expected to answer as writable again: it has not stopped, and has missed no probe or connect
 	// since its last writable answer.
 	IsResponsive bool
-	// IsFull is set if the monitor's last failure was a login that the server had no room for.
-	IsFull bool
+	// RejectsMonitor is set while the server runs, but has no room for the monitor or has stopped accepting its login.
+	RejectsMonitor bool
 	// AnswerDeadline is when the server counts as gone unless it answers again.
 	AnswerDeadline time.Time
 	// UnreachableSince is when this member began to fail to reach the server, or zero if it has not failed since the server's last answer.

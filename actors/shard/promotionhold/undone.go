@@ -40,7 +40,9 @@ func (c *PendingPromotion) countSendersOfOldPrimary(sh *ShardSnapshot) {
 	if old == nil || !slices.ContainsFunc(sh.Servers, isRunningPromoted) {
 		return
 	}
-	if o := old.LastObservation; o.NoSenders || o.PrimarySenders > 0 {
+	o := old.LastObservation
+	hasCount := o.NoSenders || o.PrimarySenders > 0
+	if hasCount && o.Asked.After(c.seenAt) { // An earlier answer still counts the promoted server's sender.
 		c.sendersWhenUndone = o.PrimarySenders + 1
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"fencepost/soak/fleet"
 	"fencepost/soak/rig/pgcluster"
 	"fencepost/soak/writer"
@@ -138,6 +140,55 @@ func TestFullPrimaryHoldsAPromotion(t *testing.T) {
 	g.SQL("ALTER DATABASE postgres CONNECTION LIMIT -1", "ALTER DATABASE e2e CONNECTION LIMIT -1")
 	Must(t, standby.Rebuild(t.Context(), primary))
 	g.Writes(primary)
+}
+
+// The monitors lose their connections to the primary and cannot log in again, while clients write on over the pools' connections.
+func TestPrimaryThatRejectsTheMonitorHoldsAPromotion(t *testing.T) {
+	t.Parallel()
+	for _, how := range []string{"CONNECTION LIMIT 0", "NOLOGIN"} {
+		t.Run(how, func(t *testing.T) {
+			t.Parallel()
+			g := StartGroup(t, Front{Standbys: 1})
+			primary, standby := g.Nodes[0], g.Nodes[1]
+			poolers, writers := writeThroughEveryWayIn(t, g)
+			g.SQL("ALTER ROLE " + AppUser + " " + how)
+			g.SQL("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'fencepost monitor'")
+			for _, p := range poolers {
+				Await(t, p.Name+" is rejected", func() bool { return len(p.Lines(time.Time{}, "rejected its monitor")) > 0 })
+			}
+			Promoted(t, standby)
+			awaitHoldOrElection(t, poolers, standby)
+			g.SQL("ALTER ROLE " + AppUser + " LOGIN CONNECTION LIMIT -1")
+			Must(t, standby.Rebuild(t.Context(), primary))
+			rebuilt := time.Now()
+			for i, w := range writers {
+				err := w.Await(t.Context(), primary.Port, rebuilt)
+				Same(t, "rows lost by "+poolers[i].Name, LostRows(t, w, primary), 0)
+				Must(t, err, poolers[i].Name)
+			}
+		})
+	}
+}
+
+// The primary stays full, so a monitor that gave up its connection during the hold could not see the hold's end.
+func TestHoldEndsWhileThePrimaryIsFull(t *testing.T) {
+	t.Parallel()
+	g := StartGroup(t, Front{Standbys: 1})
+	primary, standby := g.Nodes[0], g.Nodes[1]
+	poolers, _ := writeThroughEveryWayIn(t, g)
+	const limit = 10 // The rebuilt standby has the same limit, and so has room for the monitors.
+	for range limit {
+		direct, err := pgx.Connect(t.Context(), primary.URL(AppUser, AppPassword, "e2e"))
+		Must(t, err)
+		defer pgcluster.HangUp(direct)
+	}
+	g.SQL(fmt.Sprint("ALTER ROLE ", AppUser, " CONNECTION LIMIT ", limit))
+	Promoted(t, standby)
+	awaitHoldOrElection(t, poolers, standby)
+	Must(t, standby.Rebuild(t.Context(), primary))
+	for _, p := range poolers {
+		Await(t, p.Name+" has ended the hold", func() bool { return len(p.Lines(time.Time{}, "promotion undone")) > 0 })
+	}
 }
 
 // The old primary is known only by a virtual IP address, and goes on committing for a while before that address moves.
