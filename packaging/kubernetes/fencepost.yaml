@@ -99,7 +99,7 @@ spec:
     metadata:
       labels: {"app.kubernetes.io/instance":"fencepost","app.kubernetes.io/name":"fencepost"}
       annotations:
-        checksum/settings: 855ee153daf0c5269c7c48bd7a903fe11320526e9a4ecb832876e67f66cd4c1e
+        checksum/settings: e3998cb3edf70486e83dd2a2bd9d82078959bf7e00ceb9fc1b9f2cdb46939822
     spec:
       # SIGTERM starts the drain; drain_grace does the work of a preStop hook.
       terminationGracePeriodSeconds: 230
