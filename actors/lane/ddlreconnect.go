@@ -50,8 +50,7 @@ func (g *logins) canUseCachedParams(a *login) bool {
 	if w == nil {
 		return false
 	}
-	holds := func(hp *hostPool) bool { return hp.opened() > 0 || hp.machine.Elsewhere.Open > 0 }
-	if !l.params.doubted.Load() && (slices.ContainsFunc(l.hostPools, holds) || !w.At.Before(a.since)) {
+	if !l.params.doubted.Load() && (slices.ContainsFunc(l.hostPools, (*hostPool).hasOpenConnections) || !w.At.Before(a.since)) {
 		return true
 	}
 	if a.at == nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/backend"
+	"fencepost/actors/lane/logincheck"
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/lane/priority"
 	"fencepost/actors/shard"
@@ -48,6 +49,8 @@ type entry struct {
 	lentUntil monotime.Time            // until when it serves quick clients first
 
 	resolvedMeanwhile []*Resolved // changes in DNS during its login, when its address was not known yet
+
+	login logincheck.Login // with the credentials of that time, which a reload may have replaced since
 
 	dialled time.Time // when its login began
 	counted time.Time // when the shard was told of it
@@ -149,12 +152,18 @@ func (l *Lane) entryOf(b *backend.Backend) *entry {
 	return nil
 }
 
+// loginTarget says where and as whom the pool logs in. It asks for no query after the login.
+func (hp *hostPool) loginTarget() backend.Target {
+	l := hp.lane
+	return backend.Target{Host: hp.host, Database: l.spec.DBName, User: l.key.ServerUser, Source: l.spec.Source, Timeout: l.spec.Dial, Tune: l.spec.Tune,
+		TLS: l.spec.TLS, Name: l.spec.Shard.NameOf(hp.host), Hosts: l.spec.Hosts, Params: l.spec.Params, Refusals: &l.spec.Shard.Refusals}
+}
+
 func (e *entry) target() backend.Target {
 	hp, l := e.hp, e.hp.lane
-	target := backend.Target{Host: hp.host, Database: l.spec.DBName, User: l.key.ServerUser, Source: l.spec.Source, Timeout: l.spec.Dial, Tune: l.spec.Tune,
-		TLS: l.spec.TLS, Name: l.spec.Shard.NameOf(hp.host), Hosts: l.spec.Hosts, Params: l.spec.Params, Connect: l.spec.Connect, Catalog: l.spec.Catalog,
-		SamplesFunctions: l.spec.SamplesFunctions, Refusals: &l.spec.Shard.Refusals, Need: hp.loginPurpose(),
-		PresentSource: e.currentPasswordSource()}
+	target := hp.loginTarget()
+	target.Connect, target.Catalog, target.SamplesFunctions = l.spec.Connect, l.spec.Catalog, l.spec.SamplesFunctions
+	target.Need, target.PresentSource = hp.loginPurpose(), e.currentPasswordSource()
 	if e.wantedKeepalives {
 		target.Keepalives = &l.keepalives
 	}
@@ -185,7 +194,7 @@ func (e *entry) hostState() backend.UnelectedHostState {
 // dial spawns a backend, which logs in to the host.
 func (hp *hostPool) dial(s *pool.Slot) {
 	l := hp.lane
-	e := cacheline.NewPadded(entry{hp: hp, shard: l.spec.Shard, slot: s, dialled: l.loop.Now(), wantedKeepalives: hp.wantsKeepalives()})
+	e := cacheline.NewPadded(entry{hp: hp, shard: l.spec.Shard, slot: s, login: hp.poolLogin(), dialled: l.loop.Now(), wantedKeepalives: hp.wantsKeepalives()})
 	id := l.deps.NextID()
 	l.stats.Dials++
 	hp.reportLogins()
@@ -219,6 +228,7 @@ func (e *entry) opened() {
 	e.state = fresh // nothing between this and the report may fail: stop relies on it
 	l.reportTo(e.shard, connected)
 	hp.refusal, hp.rejected = nil, false
+	e.noteLoginAccepted()
 	hp.seat.NoteLoginSucceeded(time.Since(e.dialled)) // A busy loop's clock may not have moved since.
 	if l.shares {
 		hp.sibling.of.logins.Add(1)

@@ -2,6 +2,8 @@ package auth
 
 import (
 	"crypto/sha256"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -97,6 +99,21 @@ func (r *RefusedPasswords) SawCleartextPrompt(user, database string) bool {
 		}
 	}
 	return false
+}
+
+// DatabasesWithRolePassword lists the databases in which every server has last asked user for SCRAM or md5. Those methods verify the role's
+// own password, which is the same in all databases.
+func (r *RefusedPasswords) DatabasesWithRolePassword(user string) []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	hasOtherMethod := map[string]bool{}
+	for p, last := range r.lastLogins {
+		if p.user == user {
+			hasOtherMethod[p.database] = hasOtherMethod[p.database] || last.method != wire.AuthSASL && last.method != wire.AuthMD5
+		}
+	}
+	maps.DeleteFunc(hasOtherMethod, func(_ string, isOther bool) bool { return isOther })
+	return slices.Collect(maps.Keys(hasOtherMethod))
 }
 
 // rulesOutPAM reports whether the last login at p is known to have had no cleartext prompt, so that the server does not use PAM for p.

@@ -166,11 +166,14 @@ func NoCredentials(user string, cause error) *Error {
 
 // OtherVerifier is for a login to a server whose SCRAM verifier of the user is none that clients have proved to know.
 func OtherVerifier(user string) *Error {
-	return &Error{Severity: SeverityFatal, Code: InvalidAuthorization,
+	return &Error{Severity: SeverityFatal, Code: InvalidAuthorization, isOtherVerifier: true,
 		Message: fmt.Sprintf("the server has a different SCRAM verifier for user %q from the one that clients log in with", user),
 		Detail:  "PostgreSQL makes a new verifier each time a password is set, even if the password is the same.",
 		Hint:    "Copy the user's verifier from pg_authid.rolpassword of that server again, and have a client log in."}
 }
+
+// IsAboutRolePassword reports whether a server login has failed because the role has another password now, or its password has expired.
+func (e *Error) IsAboutRolePassword() bool { return e.Code == InvalidPassword || e.isOtherVerifier }
 
 // TooManyLogins is for a connection that has to make room: too many have not proved who they are, most of them from its address.
 func TooManyLogins() *Error {

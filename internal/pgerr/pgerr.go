@@ -67,6 +67,7 @@ type Error struct {
 	native  *Error // see Native
 
 	unsupportedMethod bool // see IsUnsupportedServerMethod
+	isOtherVerifier   bool // see IsAboutRolePassword
 	isRequested       bool // see IsClientCancel
 	isFromServer      bool // see FromServer
 	quotesServer      bool // Message contains a server's
@@ -168,6 +169,9 @@ func LoginDenied(code string) bool {
 	}
 	return code == ObjectNotInPrerequisite
 }
+
+// RaisedInPLpgSQL reports whether a server's error is of class P0, as that of a plain RAISE EXCEPTION is.
+func RaisedInPLpgSQL(code string) bool { return ValidCode(code) && code[:2] == "P0" }
 
 // OutOfResources reports whether a server's error says that it has reached a limit (class 53), which may pass.
 func OutOfResources(code string) bool { return ValidCode(code) && code[:2] == "53" }

@@ -72,8 +72,9 @@ func (l *lab) countLogins() (count logins) {
 		log := n.Log()
 		catalog := strings.Count(log, "application_name=fencepost catalog")
 		count.catalog += catalog
-		addressChecks := strings.Count(log, "application_name=fencepost address check") // They follow the clock, and open no pool's connection.
-		count.other += strings.Count(log, "connection authorized: user="+appUser) - catalog - addressChecks
+		// These checks follow the clock, and open no pool's connection.
+		checks := strings.Count(log, "application_name=fencepost address check") + strings.Count(log, "application_name=fencepost login check")
+		count.other += strings.Count(log, "connection authorized: user="+appUser) - catalog - checks
 		count.other += strings.Count(log, "password authentication failed")
 	}
 	return count

@@ -47,7 +47,7 @@ var order = [][]string{
 	{"actors/shard"},
 	{"actors/barrier/catchup", "actors/barrier/commitvisibility"},
 	{"actors/barrier", "actors/lane/permits", "actors/lane/pool", "actors/lane/grant", "actors/lane/priority"},
-	{"actors/lane/placement", "actors/lane/recoveryconflict", "actors/lane/pingcheck"},
+	{"actors/lane/placement", "actors/lane/recoveryconflict", "actors/lane/pingcheck", "actors/lane/logincheck"},
 	{"actors/lane"},
 	{"actors/channels/registry"},
 	{"actors/catalogs", "actors/channels", "actors/frontend/phase", "actors/frontend/endpolicy", "actors/frontend/recovery"},

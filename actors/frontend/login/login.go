@@ -256,6 +256,7 @@ func (st *Login) NewAttachMessage(req uint64, since time.Time) *lane.Attach {
 	st.Loop.StopTimer(&st.timer)
 	route := st.Route
 	st.attach = lane.Attach{Req: req, From: st.Self, Pool: route.Pool, Spec: route.Spec, Target: st.Target, Deadline: st.ServerParamsDeadline(), Since: since}
+	st.attach.IsServerUser = st.User == route.Pool.ServerUser
 	if keys := st.exchange.Keys(); keys != nil && route.LearnSCRAMKeys != nil {
 		st.attach.Learnt = route.LearnSCRAMKeys(keys)
 	}

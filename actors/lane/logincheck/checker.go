@@ -1,0 +1,252 @@
+// Package logincheck finds out whether a server would still accept the login of a pool that has open connections. PostgreSQL checks a
+// password, VALID UNTIL and pg_hba.conf only when a connection logs in, and no query tells an ordinary role about them. Without a check,
+// new clients would go on using connections that were opened before their access was revoked.
+//
+// A check is one more login, which is closed at once. Only a new client causes it, and a server gets at most one in a second. Its result
+// concerns only new clients: the pool keeps its connections, so connected clients stay, as they would at the server
+// (docs/dev/decisions/0139-a-new-client-needs-a-recent-server-login.md).
+package logincheck
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"fencepost/internal/auth"
+	"fencepost/internal/guard"
+	"fencepost/internal/pgerr"
+)
+
+const (
+	// dueAfter is the age of a pool's last login at which a new client causes a check. Until trustedFor the client does not wait for the
+	// check, so a busy pool's clients never do.
+	dueAfter   = 10 * time.Second
+	trustedFor = 15 * time.Second
+	// interval is the least time between two checks at one server.
+	interval = time.Second
+	// A client waits only for a check whose turn comes within maxQueueWait, and for at most maxLoginWait after that turn.
+	maxQueueWait = 2 * time.Second
+	maxLoginWait = time.Second
+	// forgetAfter bounds the memory, since clients choose the names of databases. A pool without a record is checked at its next client.
+	forgetAfter = time.Hour
+)
+
+// Account is a user at one server, with the credentials that Fencepost has for it. Other credentials make another Account, to which
+// earlier results do not apply.
+type Account struct {
+	Host, User string
+	Source     auth.Source
+	// Learnt counts the keys that clients' logins have added to Source.
+	Learnt int
+}
+
+// Login is the login of one pool. It includes the database, because pg_hba.conf may reject a user for only one.
+type Login struct {
+	Account
+	Database string
+}
+
+// Outcome is what a server has answered to a check. The zero value means that the server has not decided, because it is full or absent.
+type Outcome struct {
+	IsAccepted bool
+	Refusal    *pgerr.Error
+	// AlsoRefused lists the Account's databases that verify the password which the server has refused.
+	AlsoRefused []string
+}
+
+// Attempt logs in to a server once, and blocks until it has the outcome.
+type Attempt func(context.Context) Outcome
+
+// Pool is the pool for which a client logs in.
+type Pool interface {
+	// NewLoginAttempt is called on the goroutine of Checker.Admit, and only if a check is queued. The check is dropped when the context
+	// ends.
+	NewLoginAttempt() (context.Context, Attempt)
+}
+
+// Checker keeps the last login of each pool of a process, and paces the checks. It is safe for concurrent use. The zero value is ready to
+// use.
+type Checker struct {
+	mu      sync.Mutex // guards everything that the maps lead to; no Attempt runs while it is held
+	records map[Login]*record
+	servers map[string]*server
+	sweptAt time.Time
+}
+
+// record is what is known about a Login.
+type record struct {
+	triedAt time.Time // when the last login began
+	refusal *pgerr.Error
+	// isAboutPassword says that the refusal applies to the Account's other databases too.
+	isAboutPassword bool
+	pending         *Check // queued or running
+}
+
+// Check is a login that is queued or running.
+type Check struct {
+	checker *Checker
+	login   Login
+	record  *record
+	ctx     context.Context
+	attempt Attempt
+	// awaitedUntil is when clients stop waiting for the result. It is zero if the queue was too long to wait at all.
+	awaitedUntil time.Time
+	done         chan struct{}
+}
+
+// Admit decides about a new client of a pool, and queues a check if one is due. It does not block. If it returns a Check, the caller must
+// call its Wait for the decision. Otherwise refusal is the decision, and nil admits the client.
+func (c *Checker) Admit(login Login, pool Pool) (awaited *Check, refusal *pgerr.Error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := time.Now()
+	r := c.recordOf(login, now)
+	if !r.isDue(now) {
+		return nil, nil
+	}
+	if r.pending == nil {
+		ctx, attempt := pool.NewLoginAttempt()
+		r.pending = &Check{checker: c, login: login, record: r, ctx: ctx, attempt: attempt, done: make(chan struct{})}
+		c.enqueue(r.pending, now)
+	}
+	isTrusted := r.refusal == nil && now.Sub(r.triedAt) < trustedFor
+	if isTrusted || !now.Before(r.pending.awaitedUntil) {
+		return nil, r.refusal
+	}
+	return r.pending, nil
+}
+
+// Wait returns the server's refusal, or nil to admit the client. It blocks for three seconds at most, and then goes by the previous result.
+func (k *Check) Wait() *pgerr.Error {
+	select {
+	case <-k.done:
+	case <-time.After(time.Until(k.awaitedUntil)):
+	}
+	k.checker.mu.Lock()
+	defer k.checker.mu.Unlock()
+	return k.record.refusal
+}
+
+// NoteAccepted records a successful login of the pool itself, which is as good as a check.
+func (c *Checker) NoteAccepted(login Login, began time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.note(login, began, Outcome{IsAccepted: true})
+}
+
+// isDue reports whether a new client causes a check. After a refusal each client does, because the cause may have been mended just now.
+func (r *record) isDue(now time.Time) bool {
+	return r.refusal != nil || now.Sub(r.triedAt) >= dueAfter
+}
+
+func (c *Checker) recordOf(login Login, now time.Time) *record {
+	if r := c.records[login]; r != nil {
+		return r
+	}
+	if c.records == nil {
+		c.records = map[Login]*record{}
+	}
+	if now.Sub(c.sweptAt) >= forgetAfter {
+		c.sweptAt = now
+		maps.DeleteFunc(c.records, func(_ Login, r *record) bool { return r.pending == nil && now.Sub(r.triedAt) >= forgetAfter })
+	}
+	c.records[login] = &record{}
+	return c.records[login]
+}
+
+// note records the outcome of a login, unless a later login has already ended.
+func (c *Checker) note(login Login, began time.Time, outcome Outcome) {
+	r := c.recordOf(login, began)
+	if began.Before(r.triedAt) {
+		return
+	}
+	r.triedAt = began
+	switch {
+	case outcome.IsAccepted:
+		if r.isAboutPassword {
+			c.forgetPasswordRefusals(login.Account)
+		}
+		*r = record{triedAt: began, pending: r.pending}
+	case outcome.Refusal != nil:
+		r.refusal = outcome.Refusal
+		r.isAboutPassword = slices.Contains(outcome.AlsoRefused, login.Database)
+		if r.isAboutPassword {
+			c.spreadPasswordRefusal(login.Account, outcome)
+		}
+	}
+}
+
+// spreadPasswordRefusal spares a user with hundreds of databases as many checks before its old password stops working everywhere.
+func (c *Checker) spreadPasswordRefusal(account Account, outcome Outcome) {
+	for _, database := range outcome.AlsoRefused {
+		if r := c.records[Login{account, database}]; r != nil && r.refusal == nil {
+			r.refusal = outcome.Refusal
+			r.isAboutPassword = true
+		}
+	}
+}
+
+// forgetPasswordRefusals undoes spreadPasswordRefusal. Each of those pools is checked at its next client.
+func (c *Checker) forgetPasswordRefusals(account Account) {
+	for login, r := range c.records {
+		if login.Account == account && r.isAboutPassword {
+			*r = record{pending: r.pending}
+		}
+	}
+}
+
+func (c *Checker) enqueue(k *Check, now time.Time) {
+	s := c.servers[k.login.Host]
+	if s == nil {
+		if c.servers == nil {
+			c.servers = map[string]*server{}
+		}
+		s = &server{}
+		c.servers[k.login.Host] = s
+		guard.Go(guard.LogOnly, func() { c.runNext(k.login.Host) })
+	}
+	queueWait := max(s.nextTurn.Sub(now), 0) + time.Duration(s.add(k))*interval
+	if queueWait <= maxQueueWait {
+		k.awaitedUntil = now.Add(queueWait + maxLoginWait)
+	}
+}
+
+// runNext runs the check whose turn it is at a server.
+func (c *Checker) runNext(host string) {
+	began := time.Now()
+	k := c.beginTurn(host, began)
+	if k == nil {
+		return
+	}
+	var outcome Outcome
+	guard.LogPanicAndContinue(func() { outcome = k.attempt(k.ctx) })
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.note(k.login, began, outcome)
+	k.finish()
+}
+
+// beginTurn returns the next check that is still needed, and schedules the turn after it. If there is none, it forgets the server.
+func (c *Checker) beginTurn(host string, now time.Time) *Check {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := c.servers[host]
+	for k := s.take(); k != nil; k = s.take() {
+		if k.ctx.Err() != nil || !k.record.isDue(now) {
+			k.finish()
+			continue
+		}
+		s.nextTurn = now.Add(interval)
+		guard.AfterFunc(guard.LogOnly, interval, func() { c.runNext(host) })
+		return k
+	}
+	delete(c.servers, host)
+	return nil
+}
+
+func (k *Check) finish() {
+	k.record.pending = nil
+	close(k.done)
+}
