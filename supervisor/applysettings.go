@@ -33,7 +33,7 @@ func (s *Fencepost) buildSettings(cfg *config.Config) *pendingSettings {
 func (s *Fencepost) configureResources(pending *pendingSettings) {
 	cfg := pending.cfg
 	s.files.Store(filesOf(cfg))
-	s.keys.turn()
+	s.keys.turn(cfg.Users)
 	s.catalogs.SetInterval(cfg.Fencepost.CatalogInterval)
 	s.catalogs.SetMaxBytes(cfg.Fencepost.MaxCatalogBytes)
 	s.replaceShards(cfg, pending.routes.shards)

@@ -1,6 +1,7 @@
 package supervisor
 
 import (
+	"maps"
 	"net"
 	"runtime"
 	"slices"
@@ -24,6 +25,9 @@ type keyring struct {
 	// pools whose server password is not in the settings, with what clients' proofs have shown of it: clients that are there do not log in again.
 	// The specs of pools and routes keep an entry alive. With "*", clients can make up any number of pools.
 	pools map[lane.PoolKey]weak.Pointer[auth.Credentials]
+	// byVerifier has the keys that clients' proofs have shown for each user whom the settings list with a SCRAM verifier. All pools of the
+	// user share them: while its password is being changed, a server may want the keys of a password that no client of this pool has used.
+	byVerifier map[string]*auth.Credentials
 	// known are the sources of the present settings that somebody has asked for, before those of the settings before.
 	known, before map[login]auth.Source
 	// The present shards, for whose hosts passwords are renewed.
@@ -37,10 +41,11 @@ type login struct {
 	password    config.Secret
 }
 
-// turn begins with new settings: what nobody asks for until the next ones is forgotten.
-func (r *keyring) turn() {
+// turn begins with new settings, which list these users: what nobody asks for until the next ones is forgotten.
+func (r *keyring) turn(users map[string]*config.User) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	maps.DeleteFunc(r.byVerifier, func(name string, _ *auth.Credentials) bool { return !hasVerifier(users[name]) })
 	for who, s := range r.before {
 		if t, ok := s.(*tokens.Source); ok && r.known[who] != s {
 			t.Close()
@@ -67,8 +72,8 @@ func (r *keyring) serves(name string, to auth.Server) bool {
 
 // close ends the renewals of passwords.
 func (r *keyring) close() {
-	r.turn()
-	r.turn()
+	r.turn(nil)
+	r.turn(nil)
 }
 
 // tokens describes the commands that print passwords.
@@ -104,10 +109,22 @@ func (r *keyring) source(shard, user string, password config.Secret) auth.Source
 	return s
 }
 
-// proven returns what a pool without a password logs in with. Its clients' logins add keys to it.
-func (r *keyring) proven(pool lane.PoolKey) *auth.Credentials {
+func hasVerifier(u *config.User) bool { return u != nil && u.Password.IsVerifier() }
+
+// proven returns what a pool without a password logs in with. Its clients' logins add keys to it. listed is the pool's server user in the
+// settings, or nil. Other users' keys stay with their pool, because auth_query may vouch for another person in each database.
+func (r *keyring) proven(pool lane.PoolKey, listed *config.User) *auth.Credentials {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if user := pool.ServerUser; hasVerifier(listed) {
+		if r.byVerifier == nil {
+			r.byVerifier = map[string]*auth.Credentials{}
+		}
+		if r.byVerifier[user] == nil {
+			r.byVerifier[user] = auth.NewCredentials(user, "")
+		}
+		return r.byVerifier[user]
+	}
 	if known := r.pools[pool].Value(); known != nil {
 		return known
 	}

@@ -70,7 +70,7 @@ func (r *routeCache) findRoute(database, user string) (*shared.Route, *pgerr.Err
 	r.configureStandbyReads(found, db, user)
 	found.RefusePins = found.RefusePins && found.Mode != shared.SessionMode
 	if !password.IsSet() && serverUser == user {
-		found.LearnSCRAMKeys = r.s.keys.proven(found.Pool).Learn
+		found.LearnSCRAMKeys = r.s.keys.proven(found.Pool, r.cfg.Users[user]).Learn
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

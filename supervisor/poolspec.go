@@ -52,7 +52,7 @@ func (r *routeCache) source(db *config.Database, serverUser string, password con
 	if password.IsSet() {
 		return r.s.keys.source(db.Shard, serverUser, password)
 	}
-	return r.s.keys.proven(lane.PoolKey{Database: db.Name, ServerUser: serverUser})
+	return r.s.keys.proven(lane.PoolKey{Database: db.Name, ServerUser: serverUser}, r.cfg.Users[serverUser])
 }
 
 // specFor finds the present spec of a pool that exists, nil if its database is gone.

@@ -21,6 +21,8 @@ type Credentials struct {
 	secret   *Secret
 	keys     []*Keys // the latest first
 	learnt   int
+	// lastRefused has the keys that the server at each address has refused last. Servers do not change a password at the same time.
+	lastRefused map[string]*Keys
 }
 
 // maxKeys bounds what is kept: a password that is being changed has two verifiers, and different clusters have their own.
@@ -65,13 +67,14 @@ func (c *Credentials) Learn(k *Keys) int {
 	return c.learnt
 }
 
-// refused puts keys that a server does not take behind the others.
-func (c *Credentials) refused(k *Keys) {
+// refused notes keys that the server at an address does not take, so that it gets the others first.
+func (c *Credentials) refused(k *Keys, address string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if i := slices.Index(c.keys, k); i >= 0 {
-		c.keys = append(slices.Delete(c.keys, i, i+1), k)
+	if c.lastRefused == nil {
+		c.lastRefused = map[string]*Keys{}
 	}
+	c.lastRefused[address] = k
 }
 
 // choice reports whether there are two sets of keys for one verifier's salt.
@@ -103,16 +106,19 @@ func (c *Credentials) anySCRAM() bool {
 	return len(c.keys) > 0 || c.secret.kind == kindPlain
 }
 
-// keysFor finds the keys for a server's verifier, or derives them from the password.
-func (c *Credentials) keysFor(f scram.KeyFactors) (*Keys, error) {
+// keysFor finds the keys for the verifier of the server at an address, or derives them from the password.
+func (c *Credentials) keysFor(f scram.KeyFactors, address string) (*Keys, error) {
 	if f.Iters > maxIterations {
 		return nil, fmt.Errorf("the server asks for %d iterations of SCRAM, more than %d", f.Iters, maxIterations)
 	}
 	c.deriving.Lock()
 	defer c.deriving.Unlock()
 	c.mu.Lock()
-	secret, known := c.secret, slices.Clone(c.keys)
+	secret, known, refused := c.secret, slices.Clone(c.keys), c.lastRefused[address]
 	c.mu.Unlock()
+	if i := slices.Index(known, refused); i >= 0 {
+		known = append(slices.Delete(known, i, i+1), refused)
+	}
 	for _, k := range known {
 		if k.factors == f {
 			return k, nil

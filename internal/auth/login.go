@@ -185,7 +185,7 @@ func (l *login) scram(mechanisms []byte) error {
 	if err != nil {
 		return err
 	}
-	keys, err := l.credentials.keysFor(factors)
+	keys, err := l.credentials.keysFor(factors, l.attempt.Address)
 	if err != nil {
 		return err
 	}
@@ -200,7 +200,7 @@ func (l *login) scram(mechanisms []byte) error {
 		return err
 	}
 	if signature == nil {
-		l.credentials.refused(keys)
+		l.credentials.refused(keys, l.attempt.Address)
 		return nil
 	}
 	want := "v=" + base64.StdEncoding.EncodeToString(hmacSHA256(keys.server, exchange))

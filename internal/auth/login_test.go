@@ -165,17 +165,17 @@ func TestPassThrough(t *testing.T) {
 func TestKeysAreDerivedOnce(t *testing.T) {
 	c := NewCredentials("u", "p")
 	f := mustParse(t, "u", verifierOf(t, "p", []byte("sixteen bytes it"), 4096)).verifier.Load().creds.KeyFactors
-	first, err := c.keysFor(f)
+	first, err := c.keysFor(f, "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if again, err := c.keysFor(f); again != first || err != nil {
+	if again, err := c.keysFor(f, ""); again != first || err != nil {
 		t.Error("derived anew")
 	}
 	for i := range 3 * maxKeys { // a server with a new salt each time costs time, not memory
 		f.Salt = fmt.Sprint(i)
 		f.Iters = 1
-		if _, err := c.keysFor(f); err != nil {
+		if _, err := c.keysFor(f, ""); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -183,7 +183,7 @@ func TestKeysAreDerivedOnce(t *testing.T) {
 		t.Errorf("%d keys are kept", len(c.keys))
 	}
 	f.Iters = maxIterations + 1
-	if _, err := c.keysFor(f); err == nil {
+	if _, err := c.keysFor(f, ""); err == nil {
 		t.Error("a server may ask for any work")
 	}
 }

@@ -103,12 +103,15 @@ func (s Secret) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
 // Plaintext reports whether the secret is a password and not a verifier PostgreSQL would store.
 func (s Secret) Plaintext() bool {
-	return s.IsSet() && !isMD5(s.Reveal()) && !strings.HasPrefix(s.Reveal(), scramPrefix)
+	return s.IsSet() && !isMD5(s.Reveal()) && !s.IsVerifier()
 }
+
+// IsVerifier reports whether the secret is a SCRAM verifier.
+func (s Secret) IsVerifier() bool { return strings.HasPrefix(s.Reveal(), scramPrefix) }
 
 // logsIn reports whether the secret can log in to a server by itself: a SCRAM verifier cannot, an md5 hash can where the server
 // asks for md5.
-func (s Secret) logsIn() bool { return s.IsSet() && !strings.HasPrefix(s.Reveal(), scramPrefix) }
+func (s Secret) logsIn() bool { return s.IsSet() && !s.IsVerifier() }
 
 // secretSource fetches what a Secret refers to.
 type secretSource interface {
