@@ -166,6 +166,8 @@ type execution struct {
 	flushedBytes int
 	// fleetOrderID identifies the fleet-wide command of which this one is a part. It is "" for a command from a session or a signal.
 	fleetOrderID string
+	// notices has the texts of the notices so far, for the member that has ordered the command.
+	notices []string
 	// succeeded is set when a step of the extended protocol has ended without an error.
 	succeeded bool
 }
@@ -182,6 +184,7 @@ func (x *execution) notice(text string) { x.Notice(text, "") }
 
 // Notice adds a NoticeResponse with a detail field to the answer.
 func (x *execution) Notice(text, detail string) {
+	x.notices = append(x.notices, text)
 	x.out = wire.AppendNotice(x.out, &pgerr.Error{Code: pgerr.SuccessfulCompletion, Message: safetext.SanitizeLines(text), Detail: safetext.SanitizeLines(detail)})
 }
 

@@ -83,25 +83,26 @@ func (c *Console) runMemberRequest(ctx context.Context, from, verb string, args 
 // runFleetStatement runs one console statement with an admin's rights. It accepts only the commands that can be given to a whole fleet, and
 // only without the suffix FLEET. The parameter from names the requesting member, or is "" for this process. The parameter order is the ID
 // of the fleet-wide command, if there is one.
-func (c *Console) runFleetStatement(ctx context.Context, from, text, order string) error {
+func (c *Console) runFleetStatement(ctx context.Context, from, text, order string) (notices []string, err error) {
 	all, perr := parse(text)
 	switch {
 	case perr != nil:
-		return perr
+		return nil, perr
 	case len(all) != 1 || !c.commands[all[0].verb()].fleet || all[0].cutForce().hasFleetSuffix():
-		return pgerr.ConsoleSyntax(text)
+		return nil, pgerr.ConsoleSyntax(text)
 	}
 	user := "member " + from
 	if from == "" {
 		user = "this process"
 	}
 	x := &execution{c: c, ops: c.ops, ctx: ctx, cmd: &console.Command{Text: text, User: user, IsAdmin: true}, fleetOrderID: order}
-	return x.runStatement(all[0])
+	err = x.runStatement(all[0])
+	return x.notices, err
 }
 
 // runSignalCommand runs the statement of a RunStatementForSignal, and logs the result.
 func (c *Console) runSignalCommand(ctx context.Context, text string) {
-	if err := c.runFleetStatement(ctx, "", text, ""); err != nil {
+	if _, err := c.runFleetStatement(ctx, "", text, ""); err != nil {
 		c.log.Warn().Err(err).Str("command", text).Msg("order of a signal failed")
 		return
 	}

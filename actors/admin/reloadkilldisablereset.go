@@ -30,7 +30,11 @@ func reload(x *execution, s statement) error {
 		if err != nil {
 			return pgerr.ReloadFailed(err.Error())
 		}
-		if keys := x.ops.Config().NeedRestart; len(keys) > 0 {
+		settings := x.ops.Config()
+		for _, warning := range settings.ReloadWarnings() {
+			x.notice(warning)
+		}
+		if keys := settings.NeedRestart; len(keys) > 0 {
 			x.notice("these changes need a restart: " + strings.Join(keys, ", "))
 		}
 		return x.completeUnlessFailed("RELOAD", x.orderCommand().ReloadPeers())

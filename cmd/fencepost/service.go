@@ -65,9 +65,13 @@ func reloadCommand() *cobra.Command {
 			if isMistakeInFile(err) && os.SameFile(running, installed) { // The process refuses the file too, and then shows that on its status page.
 				return errors.Join(err, syscall.Kill(pid, syscall.SIGHUP))
 			}
-			switch err := errors.Join(err, err1, err2); {
-			case err != nil:
+			if err := errors.Join(err, err1, err2); err != nil {
 				return err
+			}
+			for _, warning := range cfg.ReloadWarnings() {
+				fmt.Fprintln(c.ErrOrStderr(), warning)
+			}
+			switch {
 			case os.SameFile(running, installed):
 			case cfg.Fleet != nil || cfg.Fencepost.UnixSocketDir == "":
 				fmt.Fprintln(c.ErrOrStderr(), "the old program keeps running: a member of a fleet, or a process without unix_socket_dir, needs a restart")

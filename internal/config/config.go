@@ -50,6 +50,8 @@ type Config struct {
 	NeedRestart []string
 	// StartObstacles are mistakes that a reload has accepted, and that a new process would refuse. They have no secrets.
 	StartObstacles []string
+	// IgnoredOldPasswords says, by user, why the third field of the user's line in auth_file is not accepted as a password, and what to do.
+	IgnoredOldPasswords map[string]string
 	// Half is a key or certificate file that Set keeps until the next Set names the other of the pair: its key and value.
 	Half [2]string
 

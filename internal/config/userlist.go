@@ -55,6 +55,8 @@ func (r *reader) readUserlist(c *Config) {
 		case name != "":
 			if NewSecret(written[1]).Plaintext() && !c.Fencepost.AuthFileOldPasswords {
 				remarks = append(remarks, at)
+				c.noteIgnoredOldPassword(name, at+"auth_file_old_passwords is off. If the field is the old password, turn that setting on, "+
+					"after you have removed any remarks from the third fields of other lines")
 				written[1] = ""
 			}
 			r.addAuthFileUser(c, at, name, written)
@@ -64,6 +66,13 @@ func (r *reader) readUserlist(c *Config) {
 		r.warn(fmt.Sprintf("%sa third field in plain text is ignored, as in PgBouncer (lines with one: %d); "+
 			"if these fields are old passwords, turn on auth_file_old_passwords", remarks[0], len(remarks)), nil, "fencepost", "auth_file")
 	}
+}
+
+func (c *Config) noteIgnoredOldPassword(user, why string) {
+	if c.IgnoredOldPasswords == nil {
+		c.IgnoredOldPasswords = map[string]string{}
+	}
+	c.IgnoredOldPasswords[user] = why
 }
 
 const lineSkipped = "the line is skipped"
@@ -92,6 +101,7 @@ func (r *reader) addAuthFileUser(c *Config, at, name string, written [2]string) 
 		}
 		if rule != "" {
 			r.tolerate(at+rule, "the third field is ignored", nil, "fencepost", "auth_file")
+			c.noteIgnoredOldPassword(name, at+rule)
 		}
 	}
 	u := c.Users[name]

@@ -9,6 +9,20 @@ import (
 // a start and a reload.
 func (c *Config) Warnings() []Problem { return slices.Clone(c.warnings) }
 
+// maxReloadWarnings bounds the answer to a reload, since a broken auth_file can have a warning for each of its lines.
+const maxReloadWarnings = 20
+
+// ReloadWarnings returns the warnings as lines for whoever has ordered a reload.
+func (c *Config) ReloadWarnings() (lines []string) {
+	for i, w := range c.warnings {
+		if i == maxReloadWarnings {
+			return append(lines, fmt.Sprintf("%s: %d more warnings; fencepost check lists them all", c.Path, len(c.warnings)-i))
+		}
+		lines = append(lines, fmt.Sprintf("%s: warning: %s", w.Place(c.Path), w))
+	}
+	return lines
+}
+
 // Mistakes returns the warnings that are mistakes as a *Problems; nil if there are none.
 func (c *Config) Mistakes() error {
 	list := slices.DeleteFunc(c.Warnings(), func(p Problem) bool { return !p.Mistake })

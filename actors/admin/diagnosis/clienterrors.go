@@ -175,6 +175,10 @@ func (c *ruleRun) addErrorFinding(urgency Urgency, s *errorSeries) {
 	if isOwnLoginRefusal(e) {
 		c.explainLoginRefusal(f)
 	}
+	// Fencepost refuses the old password, and until ALTER ROLE the server refuses the new one.
+	if why := c.IgnoredOldPasswords[e.User]; why != "" && e.Code == pgerr.InvalidPassword {
+		f.Steps = slices.Insert(f.Steps, 0, "The third field of this user's line in auth_file is ignored, so only one password works. "+why+". Then run RELOAD.")
+	}
 	if e.Shard == "" {
 		return
 	}

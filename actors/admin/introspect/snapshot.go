@@ -43,6 +43,8 @@ type Snapshot struct {
 	NeedRestart  []string
 	// StartObstacles are the mistakes in the running settings that would keep a new process from starting.
 	StartObstacles []string
+	// IgnoredOldPasswords is that of the running settings.
+	IgnoredOldPasswords map[string]string
 
 	// Fleet is nil if no fleet is configured, or if FleetError is set.
 	Fleet      *cluster.Description
@@ -113,6 +115,7 @@ func takeSnapshot(ctx context.Context, ops Process, wantsHolders bool) *Snapshot
 	s.RefusedFiles = ops.RejectedConfigFiles()
 	s.NeedRestart = settings.NeedRestart
 	s.StartObstacles = settings.StartObstacles
+	s.IgnoredOldPasswords = settings.IgnoredOldPasswords
 	s.Errors = ops.SentErrors()
 	s.addClientLimits(ctx, ops)
 	s.Delays = ops.Delays()

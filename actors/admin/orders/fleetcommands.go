@@ -16,7 +16,7 @@ import (
 // These are the requests that the members' consoles send each other. The comment on each lists its arguments. The argument named "order" is
 // a random ID, by which the command can be withdrawn.
 const (
-	statementVerb    = "CONSOLE" // statement, order: run the statement as if an admin had given it here
+	statementVerb    = "CONSOLE" // statement, order: run the statement as if an admin had given it here; answer: a row for each notice
 	undoPauseVerb    = "UNDO"    // order: end the PAUSE that this order began
 	pauseWritesVerb  = "HOLD"    // shard, order, milliseconds, primary, optional forceVerb: make writes wait; answer: holding.row
 	resumeWritesVerb = "RELEASE" // shard, order: let the waiting writes continue
@@ -38,13 +38,36 @@ func (x *Command) RunStatementOnAllMembers(verb, text string) ([]cluster.Answer,
 	if err != nil {
 		return nil, err
 	}
-	if verb == "RESUME" {
+	switch verb {
+	case "RESUME":
 		x.reportRemainingPauses()
+	case "RELOAD":
+		x.passOnNotices(answers)
 	}
 	if failed := memberFailuresError(verb, answers); failed != nil {
 		return nil, failed.WithHint("The command took effect on the members that answered ok.")
 	}
 	return answers, nil
+}
+
+// passOnNotices sends each distinct notice of the members once, with the names of those that gave it.
+func (x *Command) passOnNotices(answers []cluster.Answer) {
+	var texts []string
+	members := map[string][]string{}
+	for _, a := range answers {
+		for _, text := range slices.Concat(a.Rows...) {
+			if members[text] == nil {
+				texts = append(texts, text)
+			}
+			members[text] = append(members[text], a.Member)
+		}
+	}
+	for _, text := range texts {
+		if names := strings.Trim(strings.Join(members[text], ", "), ", "); names != "" { // Without a fleet, this process has no name.
+			text = names + ": " + text
+		}
+		x.notice(text)
+	}
 }
 
 // reportRemainingPauses sends a notice for each pause that may still be in force after a RESUME FLEET. A restart does not end a fleet

@@ -36,7 +36,7 @@ type Process interface {
 
 // RunStatement runs a console statement that a member has sent to the whole fleet. The parameter from is that member's name, and the
 // parameter order is the ID of the fleet-wide command.
-type RunStatement func(ctx context.Context, from, text, order string) error
+type RunStatement func(ctx context.Context, from, text, order string) (notices []string, err error)
 
 // Orders keeps track of the console commands that are in force in one process, such as PAUSE and SUSPEND. It is safe for any goroutine.
 type Orders struct {
@@ -70,7 +70,8 @@ var ErrUnknownOperation = pgerr.ConsoleError("this version of Fencepost does not
 func (o *Orders) HandleMemberRequest(ctx context.Context, from, verb string, args []string) (rows [][]string, err error) {
 	switch {
 	case verb == statementVerb && len(args) == 2:
-		return nil, o.runStatement(ctx, from, args[0], args[1])
+		notices, err := o.runStatement(ctx, from, args[0], args[1])
+		return slices.Collect(slices.Chunk(notices, 1)), err
 	case verb == undoPauseVerb && len(args) == 1:
 		return nil, o.withdrawFleetPause(ctx, args[0])
 	case verb == forceVerb:
