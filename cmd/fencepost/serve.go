@@ -121,6 +121,7 @@ func serve(c *cobra.Command, o options) error {
 	defer removePidfile(f.Pidfile)
 	signals := make(chan os.Signal, 8)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2)
+	keepSaltsStable(cfg, log)
 	s, err := supervisor.StartWith(cfg, version, log, supervisor.Parts{Faults: faults, Inherited: inherited, Linger: o.linger, Superseded: leaveSystemd})
 	if err != nil {
 		if o.reboot && errors.Is(err, supervisor.ErrFleetBind) {

@@ -17,20 +17,27 @@ import (
 	"github.com/xdg-go/scram"
 )
 
-// processKey makes mock salts unpredictable and yet the same for one user as
-// long as the process lives. noKey and noMD5 are what mock secrets hold instead
-// of hashes of a password; nothing on the wire depends on them.
+// noKey and noMD5 are what mock secrets hold instead of hashes of a password; nothing on the wire depends on them.
 var (
-	processKey = randomBytes(sha256.Size)
-	noKey      = randomBytes(sha256.Size)
-	noMD5      = [2 * md5.Size]byte(hex.AppendEncode(nil, randomBytes(md5.Size)))
+	noKey = randomBytes(sha256.Size)
+	noMD5 = [2 * md5.Size]byte(hex.AppendEncode(nil, randomBytes(md5.Size)))
 )
 
 // saltlessMock stands for every unknown user in an exchange that shows no salt.
 var saltlessMock = Mock("")
 
-// processMACs keeps HMACs that have processKey. Making one costs more than using it.
-var processMACs = sync.Pool{New: func() any { return hmac.New(sha256.New, processKey) }}
+// processMACs keeps the HMACs that make mock salts unpredictable and yet the same for one user. Making one costs more than using it.
+var processMACs = newMACPool(randomBytes(sha256.Size))
+
+func newMACPool(key []byte) *sync.Pool {
+	return &sync.Pool{New: func() any { return hmac.New(sha256.New, key) }}
+}
+
+// SetSaltKey derives mock salts from a secret that outlives the process. It must be called before the first login. The secret may have
+// other uses, because only a hash of it is used.
+func SetSaltKey(secret []byte) {
+	processMACs = newMACPool(hmacSHA256(secret, "fencepost mock salts"))
+}
 
 func processMAC(data string) []byte {
 	h := processMACs.Get().(hash.Hash)

@@ -296,6 +296,16 @@ func (r *reader) validateLookups(c *Config) {
 	}
 }
 
+// HasStoredVerifiers reports whether some users log in against a SCRAM verifier from the settings or from auth_query.
+func (c *Config) HasStoredVerifiers() bool {
+	for _, u := range c.Users {
+		if u.Password.IsVerifier() {
+			return true
+		}
+	}
+	return c.looksUp()
+}
+
 // looksUp reports whether any users are looked up.
 func (c *Config) looksUp() bool {
 	return c.Fencepost.AuthUser != "" || slices.ContainsFunc(sortedKeys(c.Databases), func(n string) bool { return c.Databases[n].AuthUser != "" })

@@ -17,7 +17,7 @@ import (
 func TestTwoVerifiersWorkInIdleDatabases(t *testing.T) {
 	t.Parallel()
 	lagging := StartGroup(t, Front{})
-	l := StartGroup(t, Front{Lines: []string{`auth_type = "hba"`, fmt.Sprintf("auth_hba_file = %q", scramExceptForOps(t)), `server_lifetime = "0s"`}})
+	l := StartGroup(t, Front{Lines: []string{`auth_type = "hba"`, fmt.Sprintf("auth_hba_file = %q", scramExcept(t, "ops")), `server_lifetime = "0s"`}})
 	l.Settings.Sections = fmt.Sprintf("[databases.lagging]\nhosts = [%q]\ndbname = \"e2e\"\n", lagging.Node.Addr())
 	l.Pooler = StartPooler(t, l.Settings)
 	a := newAccount(l.Lab, SCRAMUsers, "old")
@@ -42,7 +42,7 @@ func TestIgnoredOldPasswordIsReported(t *testing.T) {
 	t.Parallel()
 	users := filepath.Join(t.TempDir(), "users")
 	Must(t, os.WriteFile(users, []byte(`"shop" "old"`+"\n"), 0o600))
-	l := NewLab(t, "15", `auth_type = "hba"`, fmt.Sprintf("auth_hba_file = %q", scramExceptForOps(t)),
+	l := NewLab(t, "15", `auth_type = "hba"`, fmt.Sprintf("auth_hba_file = %q", scramExcept(t, "ops")),
 		fmt.Sprintf("auth_file = %q", users), "auth_file_old_passwords = false")
 	Must(t, os.WriteFile(users, []byte(`"shop" "new" "old"`+"\n"), 0o600))
 	program := func(args ...string) string {

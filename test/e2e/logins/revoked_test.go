@@ -41,7 +41,7 @@ func putRulesFirst(t *testing.T, g *Group, lines string) (undo func()) {
 func TestRevokedAccessRefusesNewClientsOnly(t *testing.T) {
 	t.Parallel()
 	users := []string{"changed", "expired", "rejected", "by_verifier"}
-	g := StartGroup(t, Front{Lines: []string{`auth_type = "hba"`, fmt.Sprintf("auth_hba_file = %q", scramExceptForOps(t))}})
+	g := StartGroup(t, Front{Lines: []string{`auth_type = "hba"`, fmt.Sprintf("auth_hba_file = %q", scramExcept(t, "ops"))}})
 	for _, user := range append(users, "limited") {
 		g.SQL(fmt.Sprintf("CREATE ROLE %s LOGIN PASSWORD 'old' IN ROLE %s", user, SCRAMUsers))
 		secret := "old"
@@ -96,10 +96,10 @@ func TestRevokedAccessRefusesNewClientsOnly(t *testing.T) {
 	}
 }
 
-// scramExceptForOps writes an HBA file that asks everybody for a password except the tests' own user of the console.
-func scramExceptForOps(t *testing.T) (path string) {
+// scramExcept writes an HBA file that asks everybody for a password except the test's own user of the console.
+func scramExcept(t *testing.T, admin string) (path string) {
 	path = filepath.Join(t.TempDir(), "hba")
-	Must(t, os.WriteFile(path, []byte("host all ops all trust\nhost all all all scram-sha-256\n"), 0o600))
+	Must(t, os.WriteFile(path, []byte("host all "+admin+" all trust\nhost all all all scram-sha-256\n"), 0o600))
 	return path
 }
 
