@@ -8,6 +8,7 @@
 package logincheck
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -29,6 +30,10 @@ const (
 	// A client waits only for a check whose turn comes within maxQueueWait, and for at most maxLoginWait after that turn.
 	maxQueueWait = 2 * time.Second
 	maxLoginWait = time.Second
+	// A job that visits hundreds of idle pools one after another never makes the queue long, and would wait a second at each. So clients
+	// spend at most maxVainWait, and then a tenth of the time, in the queue for checks that admit them.
+	maxVainWait   = 3 * time.Second
+	vainWaitShare = 10
 	// forgetAfter bounds the memory, since clients choose the names of databases. A pool without a record is checked at its next client.
 	forgetAfter = time.Hour
 )
@@ -93,6 +98,8 @@ type Check struct {
 	attempt Attempt
 	// awaitedUntil is when clients stop waiting for the result. It is zero if the queue was too long to wait at all.
 	awaitedUntil time.Time
+	// awaitedSince is when the first client began to wait, or zero.
+	awaitedSince time.Time
 	done         chan struct{}
 }
 
@@ -115,6 +122,7 @@ func (c *Checker) Admit(login Login, pool Pool) (awaited *Check, refusal *pgerr.
 	if isTrusted || !now.Before(r.pending.awaitedUntil) {
 		return nil, r.refusal
 	}
+	r.pending.awaitedSince = cmp.Or(r.pending.awaitedSince, now)
 	return r.pending, nil
 }
 
@@ -208,7 +216,7 @@ func (c *Checker) enqueue(k *Check, now time.Time) {
 		guard.Go(guard.LogOnly, func() { c.runNext(k.login.Host) })
 	}
 	queueWait := max(s.nextTurn.Sub(now), 0) + time.Duration(s.add(k))*interval
-	if queueWait <= maxQueueWait {
+	if queueWait == 0 || queueWait <= maxQueueWait && s.mayMakeClientsWait(now) {
 		k.awaitedUntil = now.Add(queueWait + maxLoginWait)
 	}
 }
@@ -225,6 +233,9 @@ func (c *Checker) runNext(host string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.note(k.login, began, outcome)
+	if s := c.servers[host]; s != nil && outcome.Refusal == nil && !k.awaitedSince.IsZero() {
+		s.noteVainWait(began, began.Sub(k.awaitedSince))
+	}
 	k.finish()
 }
 

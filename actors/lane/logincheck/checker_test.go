@@ -147,6 +147,26 @@ func TestIdlePoolsRefuseTheirFirstClient(t *testing.T) {
 	})
 }
 
+func TestJobVisitsIdlePoolsOneAfterAnother(t *testing.T) {
+	for _, isRevoked := range []bool{false, true} {
+		withServer(t, func(t *testing.T, s *fakeServer) {
+			pools := s.openMany(500, manyUsers)
+			time.Sleep(time.Minute)
+			began := time.Now()
+			for _, p := range pools {
+				if isRevoked {
+					p.answers(Outcome{Refusal: wrongPassword})
+				}
+				p.expect(t, p.login.User, !isRevoked, 1100*time.Millisecond)
+				time.Sleep(10 * time.Millisecond)
+			}
+			if took := time.Since(began); !isRevoked && took > 10*time.Second {
+				t.Errorf("a job of 5 s took %s", took)
+			}
+		})
+	}
+}
+
 func TestBusyPoolIsCheckedWithoutWaits(t *testing.T) {
 	withServer(t, func(t *testing.T, s *fakeServer) {
 		pools := s.openMany(1, manyUsers)

@@ -5,10 +5,20 @@ import "time"
 // server has the checks that wait for their turn at one server.
 type server struct {
 	nextTurn time.Time
+	// vainWaitsRepaidAt is when the time that clients have waited in vain will have shrunk to its share.
+	vainWaitsRepaidAt time.Time
 	// The two queues take turns. In a single queue, a user whose access has been restored could wait behind hundreds of others. If refused
 	// users always came first, one of them could keep all others from being checked.
 	admitted, refused queue
 	lastWasRefused    bool
+}
+
+func (s *server) mayMakeClientsWait(now time.Time) bool {
+	return s.vainWaitsRepaidAt.Sub(now) < vainWaitShare*maxVainWait
+}
+
+func (s *server) noteVainWait(now time.Time, waited time.Duration) {
+	s.vainWaitsRepaidAt = now.Add(max(s.vainWaitsRepaidAt.Sub(now), 0) + vainWaitShare*max(waited, 0))
 }
 
 // add queues a check, and estimates how many others will run before it.
