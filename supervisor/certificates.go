@@ -3,6 +3,8 @@ package supervisor
 import (
 	"cmp"
 	"maps"
+	"net"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -14,6 +16,20 @@ import (
 	"fencepost/internal/loglimit"
 	"fencepost/internal/tlsconf"
 )
+
+// applyClientTLS takes new settings for TLS with clients. It goes by the open sockets and not by listen_addr, which may have host names, may
+// wait for a restart, and does not describe the sockets of systemd.
+func (s *Fencepost) applyClientTLS(f *config.Fencepost) error {
+	if f.AllowsSelfSigned() && slices.ContainsFunc(s.sockets.tcp, isBeyondLoopback) {
+		return s.clientTLS.Apply(tlsconf.Settings{Mode: tlsconf.Allow, IsSelfSigned: true})
+	}
+	return s.clientTLS.Apply(f.ClientTLS())
+}
+
+func isBeyondLoopback(ln net.Listener) bool {
+	addr, isTCP := ln.Addr().(*net.TCPAddr)
+	return isTCP && !addr.IP.IsLoopback()
+}
 
 // serverTLS is how connections to the servers of each shard, and to peers, are secured. Any goroutine.
 type serverTLS struct {

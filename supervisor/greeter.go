@@ -292,6 +292,10 @@ func (g *greeter) NoteError(e *pgerr.Error) {
 
 // noteFailedHandshake names an expired certificate, because the alert of a client that rejects it often cannot be read.
 func (g *greeter) noteFailedHandshake(err error) {
+	if g.showsSelfSigned() { // No login was refused, because libpq goes on without TLS.
+		g.l.s.sentErrors.Add(g.who, pgerr.SelfSignedHandshakeFailed(err.Error()))
+		return
+	}
 	failure := pgerr.HandshakeFailed(err.Error())
 	if expiry := g.l.s.clientTLS.Expires(); !expiry.IsZero() && expiry.Before(time.Now()) {
 		failure = pgerr.HandshakeFailed("Fencepost's certificate expired on " + expiry.UTC().Format(time.DateOnly)).
@@ -300,12 +304,15 @@ func (g *greeter) noteFailedHandshake(err error) {
 	g.NoteError(failure)
 }
 
+// showsSelfSigned reports whether a client that has begun TLS sees the self-signed certificate, which names no host.
+func (g *greeter) showsSelfSigned() bool { return g.l.s.config.Load().Fencepost.AllowsSelfSigned() }
+
 // noteLackingName is for a client that hangs up before its startup packet. libpq does so after a good handshake, if our certificate lacks
 // the host's name. A client that uses an IP address names no host, like most probes. It counts only if it names its protocol, as libpq 17
 // does. No login was refused, so the metric of those does not count it.
 func (g *greeter) noteLackingName() {
 	agreed := g.conn.TLS()
-	if agreed == nil || agreed.Own == nil {
+	if agreed == nil || agreed.Own == nil || g.showsSelfSigned() {
 		return
 	}
 	host := agreed.ServerName

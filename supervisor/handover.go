@@ -46,6 +46,9 @@ type Inherited struct {
 	predecessor *net.UnixConn
 }
 
+// HasPredecessor reports whether a running process serves on the sockets until this one has started.
+func (in *Inherited) HasPredecessor() bool { return in.predecessor != nil }
+
 // take removes and returns a predecessor's socket for an address of the settings; nil if there is none.
 func (in *Inherited) take(network, addr string) net.Listener {
 	i := slices.IndexFunc(in.Listeners, func(ln net.Listener) bool {

@@ -24,6 +24,7 @@ import (
 	"fencepost/internal/guard"
 	"fencepost/internal/logfaults"
 	"fencepost/supervisor"
+	"fencepost/supervisor/connectcheck"
 )
 
 // options are how the program was started.
@@ -113,6 +114,11 @@ func serve(c *cobra.Command, o options) error {
 	}
 	if err != nil {
 		return err
+	}
+	if inherited.HasPredecessor() {
+		if err := connectcheck.RefusedCertificates(c.Context(), cfg); err != nil {
+			return fmt.Errorf("the running process keeps serving, because this one would not connect to these servers:\n%w", err)
+		}
 	}
 	before, _ := os.ReadFile(f.Pidfile) // there may be none
 	if err := writePidfile(f.Pidfile); err != nil {

@@ -9,15 +9,18 @@ import (
 )
 
 // EndPoint is the channel binding tls-server-end-point (RFC 5929, 4.1) of a server's certificate: its hash, with the hash function
-// of its signature, or SHA-256 in place of MD5 and SHA-1. nil where the signature has none of its own, as Ed25519.
+// of its signature, or SHA-256 in place of MD5 and SHA-1. nil where the signature has none of its own, as Ed25519 and ML-DSA.
 func EndPoint(server *x509.Certificate) []byte {
-	h := crypto.SHA256
+	var h crypto.Hash
 	switch server.SignatureAlgorithm {
+	case x509.MD5WithRSA, x509.SHA1WithRSA, x509.DSAWithSHA1, x509.ECDSAWithSHA1,
+		x509.SHA256WithRSA, x509.DSAWithSHA256, x509.ECDSAWithSHA256, x509.SHA256WithRSAPSS:
+		h = crypto.SHA256
 	case x509.SHA384WithRSA, x509.ECDSAWithSHA384, x509.SHA384WithRSAPSS:
 		h = crypto.SHA384
 	case x509.SHA512WithRSA, x509.ECDSAWithSHA512, x509.SHA512WithRSAPSS:
 		h = crypto.SHA512
-	case x509.PureEd25519, x509.UnknownSignatureAlgorithm:
+	default:
 		return nil
 	}
 	sum := h.New()

@@ -69,7 +69,7 @@ func TestDefaults(t *testing.T) {
 		Sigterm: SigtermDrain, LogLevel: LogInfo, LogFormat: LogAuto,
 		LogConnections: true, LogDisconnections: true, LogPoolerErrors: true, TCPKeepalive: true,
 		TCPKeepIdle: 30 * time.Second, TCPKeepIntvl: 10 * time.Second, TCPKeepCnt: 6,
-		ClientTLSMode: "disable", ClientTLSMoreCerts: []string{}, ClientTLSProtocols: "secure", ClientTLSCiphers: "default", ClientTLSCurve: "auto",
+		ClientTLSMoreCerts: []string{}, ClientTLSProtocols: "secure", ClientTLSCiphers: "default", ClientTLSCurve: "auto",
 		ServerTLSMode: "prefer", ServerChannelBinding: BindingPrefer, ServerTLSProtocols: "secure", ServerTLSCiphers: "default",
 		ReservePoolTimeout: 5 * time.Second, MaxPacketSize: 1<<31 - 1, AutodbIdleTimeout: time.Hour, ServerCheckIdle: true, ServerCheckDelay: 30 * time.Second, DNSMaxTTL: 15 * time.Second,
 		SyslogIdent: "fencepost", SyslogFacility: "daemon",

@@ -64,6 +64,8 @@ func (c *Config) FleetComparedSettings() map[string]string {
 	}
 	add("users.", &User{}, userSettings)
 	add("fencepost", &c.Fencepost, fencepostSettings)
+	// A member of 0.7.0 sends "disable" for a file without this setting, and must not seem to have another file.
+	all["fencepost.client_tls_sslmode"] = string(c.Fencepost.ClientTLS().Mode)
 	if !c.looksUp() { // With auth_user, a user need not be listed.
 		all["users"] = strings.Join(sortedKeys(c.Users), "\n")
 	}

@@ -91,3 +91,11 @@ password_command = ["/bin/echo", "%[1]s"]
 		t.Errorf("%v\n%v", one, other)
 	}
 }
+
+// A member of the last release sends "disable" for the same file.
+func TestUnsetClientTLSIsComparedAsDisable(t *testing.T) {
+	c := &Config{Fencepost: Default(), Fleet: &Fleet{}}
+	if got := c.FleetComparedSettings()["fencepost.client_tls_sslmode"]; got != "disable" {
+		t.Errorf("client_tls_sslmode is compared as %q", got)
+	}
+}

@@ -306,8 +306,9 @@ type Fencepost struct {
 
 	// Whether clients use TLS: "disable" (never), "allow" or "prefer" (if the client asks), or "require" (always). "verify-ca"
 	// and "verify-full" also require a client certificate signed by a CA in client_tls_ca_file. The Unix socket never uses TLS.
-	// See docs/tls.md.
-	ClientTLSMode SSLMode `group:"TLS with clients" key:"client_tls_sslmode" default:"disable" reload:"yes" compare:"behaviour"`
+	// If it is not set, the other client_tls settings are ignored: Fencepost then offers TLS with a self-signed certificate if it
+	// listens beyond loopback, except with like_pgbouncer. See docs/tls.md.
+	ClientTLSMode SSLMode `group:"TLS with clients" key:"client_tls_sslmode" example:"disable" reload:"yes" compare:"behaviour"`
 	// PEM file with the private key for client_tls_cert_file. Fencepost reloads all TLS files when they change. Paths are
 	// relative to the settings file.
 	ClientTLSKeyFile string `key:"client_tls_key_file" default:"" reload:"yes" compare:"none"`
@@ -332,12 +333,12 @@ type Fencepost struct {
 
 	// Whether connections to servers use TLS: "disable" (never), "allow" (if the server refuses plain text), "prefer" (if the
 	// server supports it) or "require" (always). "verify-ca" also checks the certificate against server_tls_ca_file, and
-	// "verify-full" checks the host name too. It also applies to monitors and cancel requests. A change replaces the existing
-	// connections.
+	// "verify-full" checks the host name too. With a CA file, "require" means "verify-ca", except with like_pgbouncer. It also
+	// applies to monitors and cancel requests. A change replaces the existing connections.
 	ServerTLSMode SSLMode `group:"TLS with servers" key:"server_tls_sslmode" default:"prefer" reload:"yes" compare:"behaviour"`
-	// PEM file with the CAs that sign the servers' certificates.
+	// PEM file with the CAs that sign the servers' certificates. It must have the root CA.
 	ServerTLSCAFile string `key:"server_tls_ca_file" default:"" reload:"yes" compare:"none"`
-	// Like client_tls_crl_file, for the servers' certificates. It is used with "verify-ca" and "verify-full".
+	// Like client_tls_crl_file, for the servers' certificates. It is used whenever they are verified.
 	ServerTLSCRLFile string `key:"server_tls_crl_file" default:"" reload:"yes" compare:"none"`
 	// PEM file with the private key for server_tls_cert_file.
 	ServerTLSKeyFile string `key:"server_tls_key_file" default:"" reload:"yes" compare:"none"`

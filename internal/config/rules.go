@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net"
 	"slices"
+
+	"fencepost/internal/tlsconf"
 )
 
 // ConsoleDatabases are the names of the console, which no section may take.
@@ -54,7 +56,7 @@ func (r *reader) validateProcess(f *Fencepost) {
 		r.strict(fmt.Sprintf("must not be more than default_pool_size (%d)", f.DefaultPoolSize), f.MinPoolSize,
 			"fencepost", "min_pool_size")
 	}
-	if f.AdminHTTPCert && (f.ClientTLSMode == "disable" || f.ClientTLSCAFile == "") {
+	if f.AdminHTTPCert && (f.ClientTLS().Mode == tlsconf.Disable || f.ClientTLSCAFile == "") {
 		r.problem("needs TLS with clients, and client_tls_ca_file", true, "fencepost", "admin_http_cert")
 	}
 	if p := f.AdminHTTPPassword; p.IsSet() && !p.Plaintext() {

@@ -12,12 +12,16 @@ import (
 	"fencepost/internal/tlsconf"
 )
 
-// ClientTLS is what the settings say about TLS with clients.
+// ClientTLS is what the settings say about TLS with clients. Its mode is disable if they name none. See also AllowsSelfSigned.
 func (f *Fencepost) ClientTLS() tlsconf.Settings {
-	return tlsconf.Settings{Mode: tlsconf.Mode(f.ClientTLSMode), KeyFile: f.ClientTLSKeyFile, CertFile: f.ClientTLSCertFile, CAFile: f.ClientTLSCAFile,
+	mode := cmp.Or(tlsconf.Mode(f.ClientTLSMode), tlsconf.Disable)
+	return tlsconf.Settings{Mode: mode, KeyFile: f.ClientTLSKeyFile, CertFile: f.ClientTLSCertFile, CAFile: f.ClientTLSCAFile,
 		CRLFile: f.ClientTLSCRLFile, More: tlsconf.Join(f.ClientTLSMoreCerts),
 		Protocols: f.ClientTLSProtocols, Ciphers: f.ClientTLSCiphers, Curve: f.ClientTLSCurve}
 }
+
+// AllowsSelfSigned reports whether a process that listens beyond loopback offers TLS with a self-signed certificate, in place of ClientTLS.
+func (f *Fencepost) AllowsSelfSigned() bool { return f.ClientTLSMode == "" }
 
 // RequiresClientCertificates reports whether any client must show a certificate. If none must, a fault of client_tls_ca_file or
 // client_tls_crl_file locks nobody out.
@@ -29,11 +33,33 @@ func (c *Config) RequiresClientCertificates() bool {
 }
 
 // ServerTLS is what the settings say about TLS with the servers of a shard.
-func (c *Config) ServerTLS(shard *Shard) tlsconf.Settings {
+func (c *Config) ServerTLS(shard *Shard) tlsconf.Settings { return c.serverTLSWith(shard.ownTLS()) }
+
+// serverTLSWith returns the settings of [fencepost] after those of a shard, and then those of a host, have overridden them.
+//
+// As in libpq, require verifies the server if there is a CA file. An override cannot unset that file, so one that lowers verify-ca or
+// verify-full to require counts as having none, unless it names its own.
+func (c *Config) serverTLSWith(overrides ...OwnTLS) tlsconf.Settings {
 	f := &c.Fencepost
-	return shard.ownTLS().over(tlsconf.Settings{Mode: tlsconf.Mode(f.ServerTLSMode), CAFile: f.ServerTLSCAFile, CRLFile: f.ServerTLSCRLFile,
+	s := tlsconf.Settings{Mode: tlsconf.Mode(f.ServerTLSMode), CAFile: f.ServerTLSCAFile, CRLFile: f.ServerTLSCRLFile,
 		KeyFile: f.ServerTLSKeyFile, CertFile: f.ServerTLSCertFile, Binding: tlsconf.Mode(f.ServerChannelBinding),
-		Protocols: f.ServerTLSProtocols, Ciphers: f.ServerTLSCiphers})
+		Protocols: f.ServerTLSProtocols, Ciphers: f.ServerTLSCiphers}
+	hasCA := s.CAFile != ""
+	for _, own := range overrides {
+		isLowered := s.Mode.Verifies() && tlsconf.Mode(own.Mode) == tlsconf.Require
+		hasCA = own.CAFile != "" || hasCA && !isLowered
+		s = own.over(s)
+	}
+	s.Mode = f.effectiveServerMode(s.Mode, hasCA)
+	return s
+}
+
+// effectiveServerMode turns require into verify-ca where libpq would. PgBouncer never does.
+func (f *Fencepost) effectiveServerMode(mode tlsconf.Mode, hasCA bool) tlsconf.Mode {
+	if mode == tlsconf.Require && hasCA && !f.LikePgBouncer {
+		return tlsconf.VerifyCA
+	}
+	return mode
 }
 
 // HostTLS is ServerTLS for each host of a shard; nil where no host has settings of its own.
@@ -44,15 +70,17 @@ func (c *Config) HostTLS(shard *Shard) map[tlsconf.Host]tlsconf.Settings {
 	all := map[tlsconf.Host]tlsconf.Settings{}
 	for _, h := range shard.Hosts {
 		name, port := h.HostPort()
-		all[tlsconf.Host{Name: name, Port: port}] = h.TLS.over(c.ServerTLS(shard))
+		all[tlsconf.Host{Name: name, Port: port}] = c.serverTLSWith(shard.ownTLS(), h.TLS)
 	}
 	return all
 }
 
 // PeerTLS is what the settings say about TLS for cancels to a peer. The servers' mode is not inherited: their authority, a cloud's for
-// one, rarely signs the certificates of poolers.
+// one, rarely signs the certificates of poolers. For the same reason, require verifies only with the peer's own CA file.
 func (c *Config) PeerTLS(p *CancelPeer) tlsconf.Settings {
-	return OwnTLS{Mode: cmp.Or(p.TLSMode, SSLMode(tlsconf.Prefer)), CAFile: p.TLSCAFile, CRLFile: p.TLSCRLFile}.over(c.ServerTLS(&Shard{}))
+	s := OwnTLS{CAFile: p.TLSCAFile, CRLFile: p.TLSCRLFile}.over(c.serverTLSWith())
+	s.Mode = c.Fencepost.effectiveServerMode(cmp.Or(tlsconf.Mode(p.TLSMode), tlsconf.Prefer), p.TLSCAFile != "")
+	return s
 }
 
 // OwnTLS are the server_tls settings of a shard, a host or a peer. "" inherits.
@@ -103,6 +131,9 @@ func (r *reader) validateTLS(c *Config) {
 			*path = filepath.Join(filepath.Dir(r.path), *path)
 		}
 	}
+	if f.LikePgBouncer {
+		f.ClientTLSMode = cmp.Or(f.ClientTLSMode, SSLMode(tlsconf.Disable))
+	}
 	if f.LikePgBouncer && f.ServerTLSCAFile == "" && tlsconf.Mode(f.ServerTLSMode).Verifies() {
 		if i := slices.IndexFunc(systemAuthorities, func(path string) bool { return stamp(path) != "" }); i >= 0 {
 			f.ServerTLSCAFile = systemAuthorities[i]
@@ -129,7 +160,7 @@ func (r *reader) validateTLS(c *Config) {
 // tryHosts checks the hosts that have settings of TLS, and that each host can be bound to where that is required.
 func (r *reader) tryHosts(c *Config, shard *Shard) {
 	for _, h := range shard.Hosts {
-		s, k := h.TLS.over(c.ServerTLS(shard)), tlsconf.Keeper{Make: tlsconf.Settings.ForServers}
+		s, k := c.serverTLSWith(shard.ownTLS(), h.TLS), tlsconf.Keeper{Make: tlsconf.Settings.ForServers}
 		if network, _ := h.DialAddress(); s.Binding == tlsconf.Require && (s.Mode == tlsconf.Disable || network == "unix") {
 			r.problem(h.Addr+` is reached without TLS, which server_channel_binding "require" needs`, nil, "shards", shard.Name, "hosts")
 		}
@@ -153,7 +184,7 @@ func (r *reader) validateCertificates(c *Config) {
 	case !r.sound("fencepost", "client_tls_sslmode") || !r.sound("fencepost", key):
 		return
 	case f.ClientTLS().Mode == tlsconf.Disable:
-		why, key = `must not be "disable": `, "client_tls_sslmode"
+		why, key = `must be set, and not to "disable": `, "client_tls_sslmode"
 	case f.ClientTLSCAFile != "":
 		return
 	}
@@ -211,7 +242,7 @@ func (r *reader) tryTLS(s tlsconf.Settings, build func(tlsconf.Settings, tlsconf
 		r.warn(text, s.CRLFile, at("crl_file")...)
 	}
 	if section[0] == "fencepost" && prefix == "server_tls_" && s.CAFile != "" && !s.Mode.Verifies() {
-		r.warn(`has no effect with server_tls_sslmode "`+string(s.Mode)+`": server certificates are checked only with verify-ca and verify-full`,
+		r.warn(`has no effect with server_tls_sslmode "`+string(s.Mode)+`": use verify-ca or verify-full to check the servers' certificates`,
 			s.CAFile, at("ca_file")...)
 	}
 	return files

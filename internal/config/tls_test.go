@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"fencepost/internal/tlsconf"
 	"fencepost/soak/rig/testcert"
 )
 
@@ -42,7 +43,7 @@ func TestTLSWithClients(t *testing.T) {
 			`fencepost.client_tls_ca_file: must be set: auth_type "cert" needs client certificates`, ""},
 		"a stray CA, with passwords":    {withStrayCA, "", ""},
 		"a stray CA, with certificates": {withStrayCA + "auth_type = 'cert'\n", "", "without its issuer"},
-		"cert, no TLS":                  {"auth_type = \"cert\"\n", `fencepost.client_tls_sslmode: must not be "disable"`, ""},
+		"cert, no TLS":                  {"auth_type = \"cert\"\n", `fencepost.client_tls_sslmode: must be set, and not to "disable"`, ""},
 		"one more, expired":             {"client_tls_sslmode = \"allow\"\n" + files(good.Cert, good.Key) + fmt.Sprintf("client_tls_more_certs = [%q]\n", old.Cert), "", "number 1 holds a certificate that expired"},
 		"a host's mode":                 {"[shards.x]\nhosts = [{addr = 'h', server_tls_sslmode = 'on'}]\n", "server_tls_sslmode that is one of", ""},
 		"a host's authority":            {"[shards.x]\nhosts = [{addr = 'h', server_tls_sslmode = 'verify-ca'}]\n", "h:5432: server_tls_ca_file: must be set", ""},
@@ -58,6 +59,44 @@ func TestTLSWithClients(t *testing.T) {
 		}
 		if err == nil && (len(c.Warnings()) == 0) != (test.warning == "") || test.warning != "" && !strings.Contains(c.Warnings()[0].String(), test.warning) {
 			t.Errorf("%s: warnings %v", name, c.Warnings())
+		}
+	}
+}
+
+// As in libpq, require verifies the server if there is a CA file.
+func TestRequireVerifiesWithACAFile(t *testing.T) {
+	ca := fmt.Sprintf("server_tls_ca_file = %q", testcert.New(t).CA)
+	const require, full = "server_tls_sslmode = 'require'", "server_tls_sslmode = 'verify-full'"
+	type lines = []string
+	for name, c := range map[string]struct {
+		process, shard, host, peer lines
+		want, wantOfPeer           tlsconf.Mode
+	}{
+		"no CA file":                 {lines{require}, nil, nil, lines{require}, tlsconf.Require, tlsconf.Require},
+		"both for the process":       {lines{require, ca}, nil, nil, lines{require}, tlsconf.VerifyCA, tlsconf.Require},
+		"like PgBouncer":             {lines{require, ca, "like_pgbouncer = true"}, nil, nil, lines{require, ca}, tlsconf.Require, tlsconf.Require},
+		"the shard's CA file":        {lines{require}, lines{ca}, nil, lines{require, ca}, tlsconf.VerifyCA, tlsconf.VerifyCA},
+		"the shard's mode":           {lines{ca}, lines{require}, nil, nil, tlsconf.VerifyCA, tlsconf.Prefer},
+		"the host's CA file":         {lines{require}, nil, lines{ca}, nil, tlsconf.VerifyCA, tlsconf.Prefer},
+		"the mode twice":             {lines{require, ca}, lines{require}, lines{require}, nil, tlsconf.VerifyCA, tlsconf.Prefer},
+		"a shard is exempt":          {lines{full, ca}, lines{require}, nil, nil, tlsconf.Require, tlsconf.Prefer},
+		"a host is exempt":           {lines{full, ca}, nil, lines{require}, nil, tlsconf.Require, tlsconf.Prefer},
+		"exempt, but with a CA file": {lines{full, ca}, lines{require}, lines{ca}, nil, tlsconf.VerifyCA, tlsconf.Prefer},
+		"a host of an exempt shard":  {lines{full, ca}, lines{require}, lines{full}, nil, tlsconf.VerifyFull, tlsconf.Prefer},
+	} {
+		text := fmt.Sprintf("[fencepost]\npeer_id = 1\n%s\n[shards.x]\n%s\nhosts = [{%s}]\n[peers.2]\naddr = 'p:1'\n%s\n", strings.Join(c.process, "\n"),
+			strings.Join(c.shard, "\n"), strings.Join(append(c.host, "addr = 'h'"), ", "), strings.Join(c.peer, "\n"))
+		cfg, err := Parse("f.toml", []byte(text+rest))
+		if err != nil {
+			t.Errorf("%s: %v", name, err)
+			continue
+		}
+		got := cfg.ServerTLS(cfg.Shards["x"])
+		if c.host != nil {
+			got = cfg.HostTLS(cfg.Shards["x"])[tlsconf.Host{Name: "h", Port: 5432}]
+		}
+		if ofPeer := cfg.PeerTLS(cfg.Peers[2]); got.Mode != c.want || ofPeer.Mode != c.wantOfPeer {
+			t.Errorf("%s: %s for the host, %s for the peer", name, got.Mode, ofPeer.Mode)
 		}
 	}
 }

@@ -35,6 +35,14 @@ func HandshakeFailed(reason string) *Error {
 		Hint: "Check that the certificates of Fencepost and of the client have not expired, and that each side trusts the other's CA."}
 }
 
+// SelfSignedHandshakeFailed is HandshakeFailed for the certificate that Fencepost has made itself.
+func SelfSignedHandshakeFailed(reason string) *Error {
+	return &Error{Severity: SeverityFatal, Code: ProtocolViolated, Message: "TLS handshake with the self-signed certificate failed: " + reason,
+		Hint: "A client that verifies certificates refuses this one, and then fails or connects without TLS. " +
+			`Set client_tls_sslmode = "allow", with a client_tls_cert_file and client_tls_key_file that your clients trust. ` +
+			`Or set client_tls_sslmode = "disable" to offer no TLS.`}
+}
+
 // CertificateLacksName is for a client that hangs up after a good handshake. Like HandshakeFailed, it is for the status page.
 func CertificateLacksName(host string) *Error {
 	return &Error{Severity: SeverityFatal, Code: ProtocolViolated, Message: "Fencepost's certificate lacks the name that a client uses",

@@ -33,6 +33,7 @@ func table() []row {
 		{"ProxyHeaderUnexpected", ProxyHeaderUnexpected(), f, "08P01", "a PROXY header is not accepted here", false},
 		{"ProxyHeaderInvalid", ProxyHeaderInvalid("x"), f, "08P01", "invalid PROXY header: x", false},
 		{"CertificateLacksName", CertificateLacksName("x"), f, "08P01", "Fencepost's certificate lacks the name that a client uses", false},
+		{"SelfSignedHandshakeFailed", SelfSignedHandshakeFailed("x"), f, "08P01", "TLS handshake with the self-signed certificate failed: x", false},
 		{"HandshakeFailed", HandshakeFailed("x"), f, "08P01", "TLS handshake failed: x", false},
 		{"TLSRequired", TLSRequired(), f, "28000", "SSL required", false},
 		{"UnencryptedData", UnencryptedData("SSL"), f, "08P01", "received unencrypted data after SSL request", true},

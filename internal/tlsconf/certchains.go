@@ -32,10 +32,7 @@ func (b *CABundle) buildChains(leaf *x509.Certificate, sent []*x509.Certificate)
 // certificates of the CA file to those that the peer sends, and once it has used the file it does not go back to the peer's. The error's
 // text is written to follow the words "the certificate".
 func (b *CABundle) checkIssuer(c, issuer *x509.Certificate, now time.Time) error {
-	if c == issuer {
-		return nil
-	}
-	if isRoot(c) {
+	if c != issuer && isRoot(c) {
 		return errors.New("has the same subject as its CA, and so counts as self-signed: give it another subject")
 	}
 	if !matchesAuthorityKeyID(c.Extensions, issuer) {
@@ -46,19 +43,22 @@ func (b *CABundle) checkIssuer(c, issuer *x509.Certificate, now time.Time) error
 	switch {
 	case listed == nil && isListedCA:
 		return fmt.Errorf("is in the CA file without its issuer: add %q", issuer.Subject)
+	case listed != nil && !bytes.Equal(listed.RawSubjectPublicKeyInfo, issuer.RawSubjectPublicKeyInfo):
+		return fmt.Errorf("does not tell %q from an earlier CA of the same name in the CA file: remove that CA, or issue the certificate with an authority key identifier", issuer.Subject)
 	case listed != nil && !listed.Equal(issuer):
 		return fmt.Errorf("is from %q, whose certificate with serial number %x in the CA file is not valid: remove that one", issuer.Subject, listed.SerialNumber)
 	}
 	return nil
 }
 
-// preferredIssuerCert returns the certificate in the CA file that has the name and key of c's issuer, or nil. A renewed CA can have several
-// certificates, and then the first whose dates are valid is preferred.
+// preferredIssuerCert returns the certificate in the CA file that OpenSSL takes for c's issuer, or nil. OpenSSL goes by the name, the kind
+// of key and the authority key identifier, and tries no other candidate if the signature is wrong. Of several candidates, it prefers the
+// first whose dates are valid.
 func (b *CABundle) preferredIssuerCert(c, issuer *x509.Certificate, now time.Time) *x509.Certificate {
 	var outdated *x509.Certificate
 	for _, listed := range b.certificates {
-		sameCA := bytes.Equal(listed.RawSubject, issuer.RawSubject) && bytes.Equal(listed.RawSubjectPublicKeyInfo, issuer.RawSubjectPublicKeyInfo)
-		if !sameCA || !matchesAuthorityKeyID(c.Extensions, listed) {
+		looksAlike := bytes.Equal(listed.RawSubject, issuer.RawSubject) && listed.PublicKeyAlgorithm == issuer.PublicKeyAlgorithm
+		if !looksAlike || !matchesAuthorityKeyID(c.Extensions, listed) {
 			continue
 		}
 		if now.After(listed.NotBefore) && now.Before(listed.NotAfter) {

@@ -31,7 +31,7 @@ func (s Settings) ForServers(f Files) (*tls.Config, error) {
 	c.InsecureSkipVerify = s.Mode != VerifyFull
 	if s.Mode.Verifies() {
 		c.RootCAs = authorities.all
-		c.VerifyConnection = verifier{authorities, revoked}.verifyServer
+		c.VerifyConnection = verifier{authorities, revoked, &serverPurpose}.verify
 	}
 	return c, nil
 }
@@ -53,16 +53,20 @@ func Secured(nc net.Conn) bool {
 	return ok
 }
 
+// Mode returns the mode of the settings in force. A nil Keeper has the mode disable.
+func (k *Keeper) Mode() Mode {
+	if k == nil {
+		return Disable
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.settings.Mode
+}
+
 // Login runs login with the mode in which it should connect, and where libpq would try again with TLS instead of without, or without
 // instead of with it, once more: after a handshake that failed, and where the server's pg_hba.conf wants it otherwise. k may be nil.
 func (k *Keeper) Login(login func(Mode) error) error {
-	mode := Disable
-	if k != nil {
-		k.mu.Lock()
-		mode = k.settings.Mode
-		k.mu.Unlock()
-	}
-	other := Disable
+	mode, other := k.Mode(), Disable
 	switch mode {
 	case Allow:
 		mode, other = Disable, Require

@@ -49,6 +49,7 @@ type Settings struct {
 	More                      string // other certificates for clients to see, as Join makes it
 	Binding                   Mode   // of logins to the server's certificate: Disable, Require, or else where the server can
 	Protocols, Ciphers, Curve string // as Protocols, Ciphers and Curves take them
+	IsSelfSigned              bool   // Clients see a certificate that ForClients makes, in place of CertFile.
 }
 
 // Files is what Settings name, as read.
@@ -191,6 +192,9 @@ func certificate(f Files) (*tls.Certificate, error) {
 // ForClients is what we are to clients as a server; nil with the mode disable. Errors are *Fault.
 func (s Settings) ForClients(f Files) (*tls.Config, error) {
 	c, authorities, err := s.base(f)
+	if err == nil && s.IsSelfSigned {
+		c.Certificates, err = newSelfSigned()
+	}
 	switch {
 	case err != nil || s.Mode == Disable:
 		return nil, err
@@ -206,7 +210,7 @@ func (s Settings) ForClients(f Files) (*tls.Config, error) {
 	if authorities != nil { // as PostgreSQL: it may not be wrong; a client that has to show one and does not is told so when it logs in
 		c.ClientAuth = tls.VerifyClientCertIfGiven
 		c.ClientCAs = authorities.all // crypto/tls checks first, because only it can send the alerts for an unknown CA and for expiry.
-		c.VerifyConnection = verifier{authorities, revoked}.verifyClient
+		c.VerifyConnection = verifier{authorities, revoked, &clientPurpose}.verifyClient
 	}
 	return c, byName(c, f.More)
 }

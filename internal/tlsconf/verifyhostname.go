@@ -3,8 +3,10 @@ package tlsconf
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"net"
 	"slices"
+	"strings"
 )
 
 // installLibpqHostnameCheck makes cfg check the host name for verify-full as libpq does. The check of crypto/tls, which it replaces, looks
@@ -22,28 +24,40 @@ func installLibpqHostnameCheck(cfg *tls.Config, host string) {
 		if err := verifyChain(st); err != nil {
 			return err
 		}
-		if err := leaf.VerifyHostname(host); err != nil {
+		if err := verifyHostname(leaf, host); err != nil {
 			return &tls.CertificateVerificationError{UnverifiedCertificates: shown, Err: err}
 		}
 		return nil
 	}
 }
 
+// verifyHostname is that of package x509, without the cases that libpq refuses. libpq does not ignore a dot at the end of the host's name.
+func verifyHostname(c *x509.Certificate, host string) error {
+	if slices.ContainsFunc(c.DNSNames, func(name string) bool { return strings.ContainsRune(name, 0) }) {
+		return errors.New("an alternative name contains a zero byte: issue the certificate again")
+	}
+	isHost := func(name string) bool { return strings.EqualFold(name, host) }
+	if strings.HasSuffix(host, ".") && !slices.ContainsFunc(c.DNSNames, isHost) {
+		return x509.HostnameError{Certificate: c, Host: host}
+	}
+	return c.VerifyHostname(host)
+}
+
 // MatchesHost reports whether libpq accepts a certificate for host, which may be an IP address.
 func MatchesHost(c *x509.Certificate, host string) bool {
-	return c.VerifyHostname(host) == nil || matchesHostByLibpqFallback(c, host)
+	return verifyHostname(c, host) == nil || matchesHostByLibpqFallback(c, host)
 }
 
 // matchesHostByLibpqFallback reports whether a certificate names host in a field that libpq reads and package x509 does not. The common
 // name counts if there is no alternative name of the host's kind (DNS name or IP address). An IP address may also be listed as a DNS name
 // (PostgreSQL's manual, "SSL Support").
 func matchesHostByLibpqFallback(c *x509.Certificate, host string) bool {
-	if address := net.ParseIP(host); address != nil {
-		isHost := func(name string) bool { return address.Equal(net.ParseIP(name)) }
+	if net.ParseIP(host) != nil {
+		isHost := func(name string) bool { return strings.EqualFold(name, host) }
 		return slices.ContainsFunc(c.DNSNames, isHost) || len(c.IPAddresses) == 0 && isHost(CommonName(c))
 	}
 	byCommonName := x509.Certificate{DNSNames: []string{CommonName(c)}}
-	return len(c.DNSNames) == 0 && byCommonName.VerifyHostname(host) == nil
+	return len(c.DNSNames) == 0 && verifyHostname(&byCommonName, host) == nil
 }
 
 // withAlternativeName returns a copy of a certificate that lists host. The name constraints of its CAs then apply to that host.

@@ -37,6 +37,9 @@ func TestNamesAsInLibpq(t *testing.T) {
 		{ca, ca, "db", "db", []string{"x"}, nil, false},
 		{ca, ca, "a.db.example.org", "*.example.org", nil, nil, false},
 		{ca, ca, "10.0.0.1", "10.0.0.1", nil, other, false},
+		{ca, ca, "db.example.org.", "x", []string{"db.example.org"}, nil, false},
+		{ca, ca, "db.example.org.", "*.example.org", nil, nil, false},
+		{ca, ca, "::1", "0:0:0:0:0:0:0:1", nil, nil, false},
 		{unknown, ca, "db", "db", nil, nil, false},
 		{constrained, constrained, "db.example.com", "db.example.com", nil, nil, false},
 	} {

@@ -19,8 +19,8 @@ import (
 )
 
 // Run writes its findings to out, and changes nothing anywhere. It returns an error in these cases: a source fails; the login of a monitor,
-// a forced user or auth_user fails; a shard would get no primary; or the settings lock out clients with certificates or a user of the
-// console. isSound is false after an error or any warning.
+// a forced user or auth_user fails; a shard would get no primary; a server's certificate is refused; or the settings lock out clients with
+// certificates or a user of the console. isSound is false after an error or any warning.
 func Run(ctx context.Context, cfg *config.Config, out io.Writer) (isSound bool, err error) {
 	r := &report{out: out, isConfigFromURL: cfg.IsOfURL()}
 	cfg, unfit := r.querySources(ctx, cfg)
@@ -46,7 +46,7 @@ func Run(ctx context.Context, cfg *config.Config, out io.Writer) (isSound bool, 
 	r.checkJoinAddresses(ctx, cfg.Fleet)
 	r.checkCapacity(cfg, serverCapacities(attempts))
 	r.checkCertificates(ctx, &cfg.Fencepost)
-	err = cmp.Or(failed, unfit, r.checkClientCAs(cfg), p.checkConsoleUsers(ctx, r, logins))
+	err = cmp.Or(failed, unfit, errorIfCertificateRefused(ofClients), r.checkClientCAs(cfg), p.checkConsoleUsers(ctx, r, logins))
 	return !r.hasWarned && err == nil, err
 }
 

@@ -42,12 +42,24 @@ func newLoginRunner(ctx context.Context, cfg *config.Config) *loginRunner {
 }
 
 func (r *loginRunner) checkReachable(ctx context.Context, h config.Host, timeout time.Duration) {
-	network, address := h.DialAddress()
-	if network == "unix" {
+	if network, _ := h.DialAddress(); network == "unix" {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	conn, err := dialHost(ctx, h)
+	if err == nil {
+		conn.Close()
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.hostErrors[h.Addr] = err
+}
+
+// dialHost opens a TCP connection to the first address of a host that answers.
+func dialHost(ctx context.Context, h config.Host) (net.Conn, error) {
+	network, address := h.DialAddress()
 	connector := dns.Connector[net.Conn]{
 		Open: func(ctx context.Context, address string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, network, address)
@@ -56,14 +68,7 @@ func (r *loginRunner) checkReachable(ctx context.Context, h config.Host, timeout
 		IsFatalError: func(error) bool { return false },
 	}
 	host, port, _ := net.SplitHostPort(address) // The settings have been checked.
-	conn, err := connector.Connect(ctx, dns.DefaultCache, host, port)
-	if err == nil {
-		conn.Close()
-		return
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.hostErrors[h.Addr] = err
+	return connector.Connect(ctx, dns.DefaultCache, host, port)
 }
 
 // run blocks until each attempt has been made or skipped. Among a user's attempts, those that are likely to be refused come last.

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"fencepost/internal/pgerr"
+	"fencepost/internal/tlsconf"
 )
 
 // printRequiredLogins writes a line for each of the logins that must succeed for the check to pass, except those that were skipped. It
@@ -50,7 +51,7 @@ func (r *report) printOptionalLogins(attempts, required []*loginAttempt) {
 		switch {
 		case !v.isOptional, isReported[key]:
 		case v.refusal == nil:
-			r.warn(v.reportPrefix(), "%v", cause)
+			r.warn(v.reportPrefix(), "%v%s", cause, v.failureAdvice(r.isConfigFromURL))
 		case slices.ContainsFunc(succeeded, v.isSameLogin):
 			r.warn(v.reportPrefix(), "another host admits this login, but it would fail here, for example after a failover: %s%s", v.refusal.Message, v.failureAdvice(r.isConfigFromURL))
 		case v.refusalMayBeHarmless():
@@ -102,6 +103,9 @@ func (v *loginAttempt) refusalMayBeHarmless() bool {
 
 // failureAdvice returns advice to append to the message of a refused login, beginning with ". ". It returns "" if there is none.
 func (v *loginAttempt) failureAdvice(isOfURL bool) string {
+	if tlsconf.IsCertificateRefused(v.err) {
+		return ". " + certificateAdvice
+	}
 	if v.refusal == nil {
 		return ""
 	}

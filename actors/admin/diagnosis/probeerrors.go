@@ -18,7 +18,7 @@ var remedyByProbeFailure = map[monitor.FailureCause]string{
 	monitor.CertificateExpired: "Renew the expired certificate of %s (ssl_cert_file)." + thenReloadServer +
 		" Until then, restart no Fencepost process, because open connections still work. If the dates are right, correct this machine's clock.",
 	monitor.CertificateNotYetValid:  "Check this machine's clock. If it is right, give %s a certificate that is valid already." + thenReloadServer,
-	monitor.UnknownCA:               "Check who has issued the certificate of %s. If you trust that CA, add it to server_tls_ca_file.",
+	monitor.UnknownCA:               "Check who has issued the certificate of %s. If you trust that CA, add it to server_tls_ca_file, with its root CA.",
 	monitor.CertificateNameMismatch: "List %s in hosts under a name that its certificate has, or issue the certificate for the name in hosts.",
 	monitor.CertificateInvalid:      "Check the certificate of %s against server_tls_ca_file and server_tls_crl_file, and replace the one that is wrong.",
 	monitor.TLSNotOffered:           "Set ssl = on at %s, because server_tls_sslmode requires TLS." + thenReloadServer,

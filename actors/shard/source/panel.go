@@ -72,7 +72,7 @@ func pollAll(ctx context.Context, endpoints []string, every time.Duration, ask a
 	for {
 		select {
 		case <-ctx.Done():
-			return ctx.Err()
+			return errors.Join(ctx.Err(), failure)
 		case <-silence.C:
 			if slices.ContainsFunc(endpoints, func(e string) bool { return !tried[e] }) { // Its login has a time limit of its own.
 				silence.Reset(every)

@@ -93,8 +93,15 @@ func Ask(ctx context.Context, c config.Source) (first Answer, err error) {
 			rounds = 2 // The second round is patient.
 		}
 	}
-	return first, errors.New(printable(err.Error()))
+	return first, printableError{err}
 }
+
+// printableError is an error whose text may come from a source.
+type printableError struct{ cause error }
+
+func (e printableError) Error() string { return printable(e.cause.Error()) }
+
+func (e printableError) Unwrap() error { return e.cause }
 
 // Spec describes a source to the election.
 func Spec(c config.Source) election.SourceSpec {

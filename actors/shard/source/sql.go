@@ -3,6 +3,7 @@ package source
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -20,6 +21,7 @@ import (
 	"fencepost/internal/config"
 	"fencepost/internal/ownsql"
 	"fencepost/internal/sideconn"
+	"fencepost/internal/tlsconf"
 )
 
 // login takes the manager's usual user and database where the URL has none.
@@ -35,8 +37,24 @@ func login(c config.Source, endpoint, user, database string) (*pgconn.Config, er
 	if err != nil {
 		return nil, err
 	}
+	if err := verifyLikeLibpq(cfg.TLSConfig, options); err != nil {
+		return nil, err
+	}
 	cfg.Password, cfg.MaxProtocolMessageBodyLen = c.Secret.Reveal(), 64<<10
 	return cfg, nil
+}
+
+// verifyLikeLibpq adds our check of the certificate's chain to that of pgconn, which accepts more than libpq does. secure may be nil.
+func verifyLikeLibpq(secure *tls.Config, options url.Values) (err error) {
+	caFile := options.Get("sslrootcert")
+	if caFile == "system" {
+		caFile = config.SystemCAFile()
+	}
+	verifies := secure != nil && (!secure.InsecureSkipVerify || secure.VerifyPeerCertificate != nil)
+	if verifies && caFile != "" {
+		secure.VerifyConnection, err = tlsconf.ServerChainVerifier(caFile)
+	}
+	return err
 }
 
 func connect(ctx context.Context, c config.Source, endpoint, user, database string) (*sideconn.Conn, error) {

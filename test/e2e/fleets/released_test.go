@@ -33,6 +33,7 @@ var withdrawn = offer{
 	"label fencepost_pool_cancels database": true,
 	"label fencepost_pool_cancels user":     true,
 
+	`default fencepost.client_tls_sslmode "disable"`: true,
 	`default fencepost.failover_max_reconnect "10s"`: true,
 	`default fencepost.tcp_keepcnt 0`:                true,
 	`default fencepost.tcp_keepidle "0s"`:            true,

@@ -15,8 +15,6 @@ import (
 
 const (
 	admitted = "(admitted)"
-	// tolerated is a server that libpq refuses. Released versions connect to it, so an upgrade must not cut it off.
-	tolerated = "(tolerated)"
 	// certifiedName is both a role and a host, so that one certificate serves as a client's and as a server's.
 	certifiedName = "localhost"
 )
@@ -57,15 +55,16 @@ var certificateCases = []struct {
 	{"key signs", admitted, admitted, func(p *pki) { p.leaf.KeyUsage = x509.KeyUsageDigitalSignature }},
 	{"key only agrees", admitted, admitted, func(p *pki) { p.leaf.KeyUsage = x509.KeyUsageKeyAgreement }},
 	{"key only enciphers", "digitalSignature", admitted, func(p *pki) { p.leaf.KeyUsage = x509.KeyUsageKeyEncipherment }},
-	{"key only commits", "digitalSignature", tolerated, func(p *pki) { p.leaf.KeyUsage = x509.KeyUsageContentCommitment }},
-	{"empty key usage", "digitalSignature", tolerated, func(p *pki) { p.leaf.ExtraExtensions = extensionOf(keyUsageID, asn1.BitString{}) }},
+	{"key only commits", "digitalSignature", "digitalSignature", func(p *pki) { p.leaf.KeyUsage = x509.KeyUsageContentCommitment }},
+	{"empty key usage", "digitalSignature", "digitalSignature", func(p *pki) { p.leaf.ExtraExtensions = extensionOf(keyUsageID, asn1.BitString{}) }},
 	{"for clients", admitted, "key usage", func(p *pki) { p.leaf.ExtKeyUsage = usages{x509.ExtKeyUsageClientAuth} }},
 	{"for servers", "key usage", admitted, func(p *pki) { p.leaf.ExtKeyUsage = usages{x509.ExtKeyUsageServerAuth} }},
-	{"for any usage", "clientAuth", tolerated, func(p *pki) { p.leaf.ExtKeyUsage = usages{x509.ExtKeyUsageAny} }},
+	{"for any usage", "clientAuth", "serverAuth", func(p *pki) { p.leaf.ExtKeyUsage = usages{x509.ExtKeyUsageAny} }},
+	{"for gated cryptography", "key usage", admitted, func(p *pki) { p.leaf.ExtKeyUsage = usages{x509.ExtKeyUsageNetscapeServerGatedCrypto} }},
 	{"CA for clients", admitted, "key usage", func(p *pki) { p.ca.ExtKeyUsage = usages{x509.ExtKeyUsageClientAuth} }},
-	{"CA for any usage", "clientAuth", tolerated, func(p *pki) { p.ca.ExtKeyUsage = usages{x509.ExtKeyUsageAny} }},
-	{"root for any usage", "clientAuth", tolerated, func(p *pki) { p.root.ExtKeyUsage = usages{x509.ExtKeyUsageAny} }},
-	{"Netscape client", admitted, tolerated, func(p *pki) { p.leaf.ExtraExtensions = netscapeType(0) }},
+	{"CA for any usage", "clientAuth", "serverAuth", func(p *pki) { p.ca.ExtKeyUsage = usages{x509.ExtKeyUsageAny} }},
+	{"root for any usage", "clientAuth", "serverAuth", func(p *pki) { p.root.ExtKeyUsage = usages{x509.ExtKeyUsageAny} }},
+	{"Netscape client", admitted, "nsCertType", func(p *pki) { p.leaf.ExtraExtensions = netscapeType(0) }},
 	{"Netscape server", "nsCertType", admitted, func(p *pki) { p.leaf.ExtraExtensions = netscapeType(1) }},
 	{"Netscape mail CA", admitted, admitted, func(p *pki) { p.ca.ExtraExtensions = netscapeType(6) }},
 	{"critical Netscape type", "critical extension", "critical extension", func(p *pki) {
@@ -75,26 +74,26 @@ var certificateCases = []struct {
 	{"unknown critical extension", "critical extension", "critical extension", func(p *pki) { p.leaf.ExtraExtensions = critical(extensionOf(unknownID, 1)) }},
 
 	{"CA may not sign certificates", "cannot sign", "cannot sign", func(p *pki) { p.ca.KeyUsage = x509.KeyUsageCRLSign }},
-	{"CA with empty key usage", "keyCertSign", tolerated, func(p *pki) {
+	{"CA with empty key usage", "keyCertSign", "keyCertSign", func(p *pki) {
 		p.ca.ExtraExtensions = extensionOf(keyUsageID, asn1.BitString{})
 		p.crlFile = nil
 	}},
 	{"CA may not sign lists", "cRLSign", "cRLSign", func(p *pki) { p.ca.KeyUsage = x509.KeyUsageCertSign }},
 	{"CA without key usage", admitted, admitted, func(p *pki) { p.ca.KeyUsage = 0 }},
 	{"issuer is no CA", "cannot sign", "cannot sign", func(p *pki) { p.ca.IsCA = false }},
-	{"intermediate alone", "root CA", tolerated, func(p *pki) { p.caFile = blocks{p.ca} }},
-	{"certificate alone", "root CA", tolerated, func(p *pki) { p.caFile = blocks{p.leaf} }},
+	{"intermediate alone", "root CA", "root CA", func(p *pki) { p.caFile = blocks{p.ca} }},
+	{"certificate alone", "root CA", "root CA", func(p *pki) { p.caFile = blocks{p.leaf} }},
 	{"intermediate only in the file", admitted, admitted, func(p *pki) {
 		p.caFile = blocks{p.ca, p.root}
 		p.shown = blocks{p.leaf}
 	}},
-	{"gap in the file", "without its issuer", tolerated, func(p *pki) {
+	{"gap in the file", "without its issuer", "without its issuer", func(p *pki) {
 		p.ca.Parent = testcert.NewCADraft("between", p.root)
 		p.shown = append(p.shown, p.ca.Parent)
 		p.caFile = blocks{p.ca, p.root}
 		p.crlFile = nil
 	}},
-	{"expired root", "has expired", tolerated, func(p *pki) {
+	{"expired root", "has expired", "has expired", func(p *pki) {
 		p.caFile = blocks{p.ca, p.root}
 		p.root.NotAfter = hoursFromNow(-1)
 	}},
@@ -102,12 +101,12 @@ var certificateCases = []struct {
 		p.caFile = blocks{p.root, p.root.Renewed()}
 		p.root.NotAfter = hoursFromNow(-1)
 	}},
-	{"expired copy of the intermediate", "remove that one", tolerated, func(p *pki) {
+	{"expired copy of the intermediate", "remove that one", "remove that one", func(p *pki) {
 		p.shown = blocks{p.leaf, p.ca.Renewed()}
 		p.caFile = blocks{p.root, p.ca}
 		p.ca.NotAfter = hoursFromNow(-1)
 	}},
-	{"chain too long", "path length", tolerated, func(p *pki) {
+	{"chain too long", "path length", "path length", func(p *pki) {
 		p.caFile = blocks{p.ca, p.root}
 		p.root.MaxPathLenZero = true
 	}},
@@ -115,26 +114,45 @@ var certificateCases = []struct {
 		p.leaf.Parent = nil
 		p.shown, p.caFile, p.crlFile = blocks{p.leaf}, blocks{p.leaf}, nil
 	}},
-	{"self-signed without its list", "no list", tolerated, func(p *pki) {
+	{"second self-signed of one name", "same name", "same name", func(p *pki) {
+		p.leaf.Parent = nil
+		p.shown, p.caFile, p.crlFile = blocks{p.leaf}, blocks{testcert.NewDraft(certifiedName, nil), p.leaf}, nil
+	}},
+	{"self-signed without its list", "no list", "no list", func(p *pki) {
 		p.leaf.Parent = nil
 		p.shown, p.caFile = blocks{p.leaf}, blocks{p.leaf}
 		p.varies = true
 	}},
-	{"subject of its CA", "same subject", tolerated, func(p *pki) {
+	{"subject of its CA", "same subject", "same subject", func(p *pki) {
 		p.ca.Subject = p.leaf.Subject
 		p.crlFile = nil
 	}},
-	{"other authority key", "authority key", tolerated, func(p *pki) { p.leaf.ExtraExtensions = extensionOf(authorityKeyID, []any{tagged(0, "other")}) }},
+	{"other authority key", "authority key", "authority key", func(p *pki) { p.leaf.ExtraExtensions = extensionOf(authorityKeyID, []any{tagged(0, "other")}) }},
 	{"two CAs of one name", admitted, admitted, func(p *pki) { p.caFile = blocks{testcert.NewCADraft("root", nil), p.root} }},
-	{"two CAs of one name without key identifiers", admitted, admitted, func(p *pki) {
+	{"second CA of one name without key identifiers", "same name", "same name", func(p *pki) {
 		p.root.SubjectKeyId = nil
 		p.caFile = blocks{testcert.NewCADraft("root", nil), p.root}
-		p.differs = true
+	}},
+	{"first CA of one name without key identifiers", admitted, admitted, func(p *pki) {
+		p.root.SubjectKeyId = nil
+		p.caFile = blocks{p.root, testcert.NewCADraft("root", nil)}
+	}},
+	{"expired CA of the same name", admitted, admitted, func(p *pki) {
+		other := testcert.NewCADraft("root", nil)
+		other.NotAfter = hoursFromNow(-1)
+		p.root.SubjectKeyId = nil
+		p.caFile = blocks{other, p.root}
+	}},
+	{"CA of the same name with another kind of key", admitted, admitted, func(p *pki) {
+		other := testcert.NewCADraft("root", nil)
+		other.Key = rsaKey(1024)
+		p.root.SubjectKeyId = nil
+		p.caFile = blocks{other, p.root}
 	}},
 
-	{"weak key", "weak RSA key", tolerated, func(p *pki) { p.leaf.Key = rsaKey(1024) }},
-	{"weak root", "weak RSA key", tolerated, func(p *pki) { p.root.Key = rsaKey(1024) }},
-	{"weak intermediate", "weak RSA key", tolerated, func(p *pki) { p.ca.Key = rsaKey(1536) }},
+	{"weak key", "weak RSA key", "weak RSA key", func(p *pki) { p.leaf.Key = rsaKey(1024) }},
+	{"weak root", "weak RSA key", "weak RSA key", func(p *pki) { p.root.Key = rsaKey(1024) }},
+	{"weak intermediate", "weak RSA key", "weak RSA key", func(p *pki) { p.ca.Key = rsaKey(1536) }},
 	{"RSA", admitted, admitted, func(p *pki) { p.ca.Key = rsaKey(2048) }},
 	{"SHA-1", "insecure algorithm", "insecure algorithm", func(p *pki) { p.leaf.SignatureAlgorithm = x509.ECDSAWithSHA1 }},
 	{"SHA-1 on the root", admitted, admitted, func(p *pki) { p.root.SignatureAlgorithm = x509.ECDSAWithSHA1 }},
@@ -147,6 +165,7 @@ var certificateCases = []struct {
 		p.commonNames(certifiedName + "\x00x")
 		p.user = AnyUser
 	}},
+	{"zero byte in an alternative name", admitted, "zero byte", func(p *pki) { p.leaf.DNSNames = []string{"a\x00b", certifiedName} }},
 	{"common name in UTF-16", "zero byte", "x509: certificate", func(p *pki) {
 		p.commonNames(asn1.RawValue{Tag: asn1.TagBMPString, Bytes: []byte("\x00l\x00o\x00c\x00a\x00l\x00h\x00o\x00s\x00t")})
 	}},
@@ -154,7 +173,7 @@ var certificateCases = []struct {
 		p.commonNames(certifiedName, "db.example.org")
 		p.ca.ExcludedDNSDomains = []string{"example.org"}
 	}},
-	{"excluded email address", "excluded", tolerated, func(p *pki) {
+	{"excluded email address", "excluded", "excluded", func(p *pki) {
 		p.leaf.Subject.ExtraNames = emailAddress("a@example.org")
 		p.ca.ExcludedEmailAddresses = []string{"example.org"}
 	}},
@@ -166,7 +185,7 @@ var certificateCases = []struct {
 		p.ca.ExtraExtensions = permitsOrganization("ours")
 		p.leaf.Subject.Organization = []string{"Ours"}
 	}},
-	{"subject that is not permitted", "name constraints", tolerated, func(p *pki) { p.ca.ExtraExtensions = permitsOrganization("ours") }},
+	{"subject that is not permitted", "name constraints", "name constraints", func(p *pki) { p.ca.ExtraExtensions = permitsOrganization("ours") }},
 
 	{"revoked", "was revoked", "was revoked", func(p *pki) { p.caList.Revoke(p.leaf) }},
 	{"revoked intermediate", "was revoked", "was revoked", func(p *pki) { p.rootList.Revoke(p.ca) }},
@@ -188,7 +207,7 @@ var certificateCases = []struct {
 	{"list not yet valid", "not valid before", "not valid before", func(p *pki) { p.caList.ThisUpdate = hoursFromNow(1) }},
 	{"list without an end", admitted, admitted, func(p *pki) { p.caList.NextUpdate = time.Time{} }},
 	{"no list of the intermediate", "no list", "no list", func(p *pki) { p.crlFile = blocks{p.rootList} }},
-	{"no list of the root", "no list", tolerated, func(p *pki) {
+	{"no list of the root", "no list", "no list", func(p *pki) {
 		p.caFile = blocks{p.root, p.ca}
 		p.crlFile = blocks{p.caList}
 	}},

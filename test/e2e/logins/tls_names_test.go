@@ -1,6 +1,7 @@
 package logins
 
 import (
+	"crypto/mldsa"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 
 	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/testcert"
+	"fencepost/soak/rig/try"
 	. "fencepost/test/e2e"
 )
 
@@ -46,6 +48,17 @@ func TestCertificatesByName(t *testing.T) {
 	a.Issue("two.internal", nil)
 	Must(t, poll.Eventually(func() (bool, error) { return len(l.Pooler.Lines(time.Time{}, "changed TLS files are in use")) > 0, nil }))
 	Check(t, "a new certificate", seen(t, l.Pooler.Addr, "two.internal"), nil, "two.internal")
+}
+
+// A signature without a hash function has no channel binding. psql would choose it if it were offered, and then fail to compute it.
+func TestCertificateSignedWithMLDSA(t *testing.T) {
+	t.Parallel()
+	p := newPKI()
+	p.ca.Key = try.Get(mldsa.GenerateKey(mldsa.MLDSA44()))
+	p.shown, p.crlFile = blocks{p.leaf}, nil
+	l := NewLab(t, "18", TLSLines("require", p.write(t, t.TempDir()).shown, `auth_type = "scram-sha-256"`)...)
+	out, err := l.Transaction().Command(t, []string{"PGSSLMODE=require"}, "psql", "-XAtc", "SELECT 1")
+	Check(t, "psql", strings.TrimSpace(out), err, "1")
 }
 
 // libpq checks the name only after the handshake, and then hangs up. So does a probe, which usually names neither host nor protocol.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,7 +19,7 @@ import (
 	. "fencepost/test/e2e"
 )
 
-// Fencepost judges a client's certificate as PostgreSQL does, and accepts the servers that libpq does. It reloads every file that PostgreSQL
+// Fencepost judges a client's certificate as PostgreSQL does, and a server's as libpq does. It reloads every file that PostgreSQL
 // reloads, and says why it refuses a certificate.
 func TestCertificateVerdicts(t *testing.T) {
 	t.Parallel()
@@ -43,10 +44,65 @@ func TestCertificateVerdicts(t *testing.T) {
 			t.Run("server", func(t *testing.T) {
 				// PostgreSQL would refuse to load some of these as its own certificate, so a proxy shows them.
 				server := Place{Name: "proxy", Addr: lapse(t, g.Node.Addr(), files.shown), Database: g.DB}
-				p.compareVerdicts(t, c.server, libpqJudgesServer(t, server, files), fencepostJudgesServer(t, server, files))
+				p.compareVerdicts(t, c.server, libpqJudgesServer(t, server, "verify-full", files), fencepostJudgesServer(t, server, "verify-full", files))
 			})
 		})
 	}
+}
+
+// With a CA file, require verifies the chain as verify-ca does, and neither looks at the name. A cluster manager's database is verified like
+// a server.
+func TestServerVerdictsInEachMode(t *testing.T) {
+	t.Parallel()
+	g := StartGroup(t, Front{})
+	a := testcert.New(t)
+	OfferTLS(t, g.Node, a, a.Issue("localhost", nil))
+	Await(t, "the server's TLS", func() bool { return newSessionShows(t, g, "ssl") == "on" })
+	for name, change := range map[string]func(*pki){
+		"valid":              func(*pki) {},
+		"another name":       func(p *pki) { p.leaf.DNSNames = []string{"other"} },
+		"another CA":         func(p *pki) { p.caFile = blocks{testcert.NewCADraft("other", nil)} },
+		"intermediate alone": func(p *pki) { p.caFile = blocks{p.ca} },
+		"weak root":          func(p *pki) { p.root.Key = rsaKey(1024) },
+	} {
+		p := newPKI()
+		p.leaf.DNSNames = []string{certifiedName}
+		p.crlFile = nil
+		change(p)
+		files := p.write(t, t.TempDir())
+		server := Place{Name: "proxy", Addr: lapse(t, g.Node.Addr(), files.shown), Database: g.DB}
+		for _, mode := range []string{"require", "verify-ca", "verify-full"} {
+			theirs, ours := libpqJudgesServer(t, server, mode, files), fencepostJudgesServer(t, server, mode, files)
+			if (theirs == admitted) != (ours == admitted) {
+				t.Errorf("%s, %s:\npsql: %s\nFencepost: %s", name, mode, theirs, ours)
+			}
+			if ofSource := sourceJudgesServer(t, server, mode, files); (theirs == admitted) != (ofSource == admitted) {
+				t.Errorf("%s, %s:\npsql: %s\na source: %s", name, mode, theirs, ofSource)
+			}
+		}
+	}
+}
+
+// sourceJudgesServer counts a login as admitted if the server then says that it has no tables of pg_auto_failover.
+func sourceJudgesServer(t *testing.T, server Place, mode string, files pkiFiles) string {
+	const settings = `[shards.main]
+sources = [{url = "pgautofailover://%s@%s:%d/%s?sslmode=%s&sslrootcert=%s"}]
+[databases.app]
+shard = "main"
+[users.app]
+password = "unused"
+`
+	file := filepath.Join(filepath.Dir(files.ca), "source.toml")
+	text := fmt.Appendf(nil, settings, AnyUser, certifiedName, server.Port(), server.Database, mode, url.QueryEscape(files.ca))
+	Must(t, os.WriteFile(file, text, 0o600))
+	program, err := Program()
+	Must(t, err)
+	out, _ := exec.CommandContext(t.Context(), program, "check", "--connect", "-c", file).CombinedOutput() // It always fails.
+	if strings.Contains(string(out), "42P01") {
+		return admitted
+	}
+	Mentions(t, "the source's error", string(out), "certificate")
+	return string(out)
 }
 
 const certificateRules = "hostssl all " + certifiedName + " all cert\n"
@@ -54,15 +110,11 @@ const certificateRules = "hostssl all " + certifiedName + " all cert\n"
 // compareVerdicts takes reasons for a refusal, or admitted.
 func (p *pki) compareVerdicts(t *testing.T, want, theirs, ours string) {
 	t.Helper()
-	differs := p.differs
-	if want == tolerated {
-		want, differs = admitted, true
-	}
 	if (ours == admitted) != (want == admitted) || !strings.Contains(ours, want) {
 		t.Errorf("Fencepost: %s\nwant: %s", ours, want)
 	}
-	if agree := (theirs == admitted) == (ours == admitted); agree == differs && !p.varies {
-		t.Errorf("PostgreSQL: %s\nFencepost: %s\na difference is documented: %v", theirs, ours, differs)
+	if agree := (theirs == admitted) == (ours == admitted); agree == p.differs && !p.varies {
+		t.Errorf("PostgreSQL: %s\nFencepost: %s\na difference is documented: %v", theirs, ours, p.differs)
 	}
 }
 
@@ -147,8 +199,8 @@ func fencepostJudgesClient(t *testing.T, g *Group, own testcert.Pair, files pkiF
 	return line
 }
 
-func libpqJudgesServer(t *testing.T, server Place, files pkiFiles) string {
-	out, err := server.Command(t, []string{"PGHOST=" + certifiedName, "PGHOSTADDR=" + server.Host(), "PGUSER=" + AnyUser, "PGSSLMODE=verify-full",
+func libpqJudgesServer(t *testing.T, server Place, mode string, files pkiFiles) string {
+	out, err := server.Command(t, []string{"PGHOST=" + certifiedName, "PGHOSTADDR=" + server.Host(), "PGUSER=" + AnyUser, "PGSSLMODE=" + mode,
 		"PGSSLROOTCERT=" + files.ca, "PGSSLCRL=" + files.crl}, "psql", "-XAtc", "SELECT 1")
 	if err != nil {
 		return out
@@ -156,9 +208,9 @@ func libpqJudgesServer(t *testing.T, server Place, files pkiFiles) string {
 	return admitted
 }
 
-func fencepostJudgesServer(t *testing.T, server Place, files pkiFiles) string {
+func fencepostJudgesServer(t *testing.T, server Place, mode string, files pkiFiles) string {
 	const settings = `[fencepost]
-server_tls_sslmode = "verify-full"
+server_tls_sslmode = %q
 server_tls_ca_file = %q
 server_tls_crl_file = %q
 [shards.main]
@@ -170,7 +222,7 @@ password = "unused"
 `
 	addr := net.JoinHostPort(certifiedName, fmt.Sprint(server.Port()))
 	file := filepath.Join(filepath.Dir(files.ca), "fencepost.toml")
-	Must(t, os.WriteFile(file, fmt.Appendf(nil, settings, files.ca, files.crl, addr, server.Database, AnyUser), 0o600))
+	Must(t, os.WriteFile(file, fmt.Appendf(nil, settings, mode, files.ca, files.crl, addr, server.Database, AnyUser), 0o600))
 	program, err := Program()
 	Must(t, err)
 	out, err := exec.CommandContext(t.Context(), program, "check", "--connect", "-c", file).CombinedOutput()
