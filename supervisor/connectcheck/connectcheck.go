@@ -46,7 +46,10 @@ func Run(ctx context.Context, cfg *config.Config, out io.Writer) (isSound bool, 
 	r.checkJoinAddresses(ctx, cfg.Fleet)
 	r.checkCapacity(cfg, serverCapacities(attempts))
 	r.checkCertificates(ctx, &cfg.Fencepost)
-	err = cmp.Or(failed, unfit, errorIfCertificateRefused(ofClients), r.checkClientCAs(cfg), p.checkConsoleUsers(ctx, r, logins))
+	err = cmp.Or(failed, unfit, r.checkClientCAs(cfg), p.checkConsoleUsers(ctx, r, logins))
+	if err == nil { // Some servers get only optional logins, or none.
+		err = RefusedCertificates(ctx, cfg)
+	}
 	return !r.hasWarned && err == nil, err
 }
 

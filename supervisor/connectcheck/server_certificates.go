@@ -22,20 +22,21 @@ const upgradeCheckLimit = 3 * time.Second
 const certificateAdvice = "Replace the server's certificate, or correct server_tls_ca_file, which must have the root CA (docs/tls.md)"
 
 // RefusedCertificates makes a TLS handshake with each server whose certificate the settings verify, and returns an error that names those
-// which are refused. It is for a process that is about to replace a running one. It blocks for at most upgradeCheckLimit, and ignores every
-// other failure, so that a server which is down or slow does not prevent an upgrade.
+// which are refused. It blocks for at most upgradeCheckLimit, and ignores every other failure, so that a server which is down or slow does
+// not prevent an upgrade.
 func RefusedCertificates(ctx context.Context, cfg *config.Config) error {
 	ctx, cancel := context.WithTimeout(ctx, upgradeCheckLimit)
 	defer cancel()
 	var check certificateCheck
+	var shards guard.Group
 	for _, s := range cfg.Shards {
 		keeper := &tlsconf.Keeper{Make: tlsconf.Settings.ForServers}
 		if err := cfg.ApplyServerTLS(keeper, s); err != nil { // A file has changed since the settings were read.
 			return fmt.Errorf("server_tls_%w", err)
 		}
-		check.all.Go(func() { check.tryShard(ctx, cfg, s, keeper) })
+		shards.Go(func() { check.tryShard(ctx, cfg, s, keeper) })
 	}
-	check.all.Wait()
+	shards.Wait()
 	if len(check.refusals) == 0 {
 		return nil
 	}
@@ -45,15 +46,16 @@ func RefusedCertificates(ctx context.Context, cfg *config.Config) error {
 
 // certificateCheck is one run of RefusedCertificates.
 type certificateCheck struct {
-	all      guard.Group
 	mu       sync.Mutex // guards refusals; nothing else is done while it is held
 	refusals []string
 }
 
 // tryShard tries the shard's hosts. If it lists none, it tries those that its sources report.
 func (c *certificateCheck) tryShard(ctx context.Context, cfg *config.Config, s *config.Shard, keeper *tlsconf.Keeper) {
+	var all guard.Group
+	defer all.Wait()
 	for _, h := range s.Hosts {
-		c.all.Go(func() { c.note(h.Addr, shakeHands(ctx, h, keeper)) })
+		all.Go(func() { c.note(h.Addr, shakeHands(ctx, h, keeper)) })
 	}
 	if len(s.Hosts) > 0 {
 		return
@@ -62,11 +64,11 @@ func (c *certificateCheck) tryShard(ctx context.Context, cfg *config.Config, s *
 		if from.Manager == config.Webhook {
 			continue
 		}
-		c.all.Go(func() {
+		all.Go(func() {
 			answer, err := source.Ask(ctx, from)
 			c.note("source "+from.URL, err)
 			for _, m := range answer.Members {
-				c.all.Go(func() { c.note(m.Name, shakeHands(ctx, config.Host{Addr: m.Name}, keeper)) })
+				all.Go(func() { c.note(m.Name, shakeHands(ctx, config.Host{Addr: m.Name}, keeper)) })
 			}
 		})
 	}
@@ -98,12 +100,4 @@ func shakeHands(ctx context.Context, h config.Host, ofShard *tlsconf.Keeper) err
 		return err
 	}
 	return secured.Close() // Without a proper end of TLS, the server may log an error.
-}
-
-// errorIfCertificateRefused fails the check even if only optional logins have gone to such a server, because no client can use it.
-func errorIfCertificateRefused(attempts []*loginAttempt) error {
-	if slices.ContainsFunc(attempts, func(v *loginAttempt) bool { return tlsconf.IsCertificateRefused(v.err) }) {
-		return errors.New("the certificate of a server is refused")
-	}
-	return nil
 }
