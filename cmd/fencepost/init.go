@@ -31,6 +31,8 @@ type answers struct {
 	service, resolveCommits              bool
 	// url has the further parameters of a URL. It is empty if the flags have named the servers.
 	url connurl.URL
+	// serverTLS is what the URL says about TLS, with the files that findServerTLS has found.
+	serverTLS connurl.TLS
 }
 
 func initCommand() *cobra.Command {
@@ -97,6 +99,9 @@ func (a *answers) takeArguments(args []string) (path string, err error) {
 			return "", errArgumentAfterURL
 		}
 		err = a.fillFromURL(args[i])
+		if err == nil {
+			err = a.findServerTLS()
+		}
 		if err == nil && a.password == "" {
 			err = a.findPassword()
 		}
@@ -330,6 +335,9 @@ func (a *answers) write(path string, out io.Writer) error {
 		a.reportWritten(d, out)
 	}
 	fmt.Fprint(out, aboutState)
+	for _, w := range a.serverTLS.Warnings {
+		fmt.Fprintln(out, "warning:", w)
+	}
 	for _, w := range checked.Warnings() {
 		fmt.Fprintln(out, "warning:", w)
 	}

@@ -58,7 +58,7 @@ func parseURLArgument(arg string) (*connurl.URL, error) {
 	return u, nil
 }
 
-// fillFromURL fills in the servers, the user and the servers' TLS. --server-ca takes the place of the URL's CA.
+// fillFromURL fills in the servers and the user.
 func (a *answers) fillFromURL(arg string) error {
 	if len(a.hosts) > 0 || a.user != "" {
 		return errors.New("a URL names the servers and the user, so leave out --hosts and --user")
@@ -67,18 +67,24 @@ func (a *answers) fillFromURL(arg string) error {
 	if err != nil {
 		return err
 	}
-	if u.TLS.Mode.Verifies() && u.TLS.CAFile == "" && a.serverCA == "" {
-		return fmt.Errorf("sslmode is %s, so the servers' CA is needed: add sslrootcert=FILE to the URL, or sslrootcert=system for a public CA", u.TLS.Mode)
-	}
 	a.url = *u
 	a.hosts = u.Hosts
 	a.user = u.User
 	return nil
 }
 
+// findServerTLS looks for the certificates as libpq does, and stores the result in a.serverTLS. --server-ca takes the place of the URL's CA.
+func (a *answers) findServerTLS() (err error) {
+	a.serverTLS, err = a.url.FindTLS(a.serverCA)
+	return err
+}
+
 // findPassword looks up the password as libpq does, and stores it in a.password. It leaves a.password empty if there is none.
 func (a *answers) findPassword() error {
-	found := a.url.FindPassword()
+	found, err := a.url.FindPassword()
+	if err != nil {
+		return err
+	}
 	a.password = found.Reveal()
 	isReference := strings.HasPrefix(a.password, "env:") || strings.HasPrefix(a.password, "file:")
 	if isReference || !utf8.ValidString(a.password) || found.IsSet() && !found.Plaintext() {
@@ -99,13 +105,14 @@ func nonEmptyTOMLLines(pairs ...string) (text string) {
 
 // serverConnectionTOML returns the lines of [fencepost] that say how to connect to the servers.
 func (a *answers) serverConnectionTOML() string {
-	tls := a.url.TLS
-	if a.serverCA != "" && tls.Mode != tlsconf.VerifyCA {
-		tls.Mode = tlsconf.VerifyFull
+	tls := a.serverTLS
+	if a.serverCA != "" { // Without a URL, only the flag says anything about TLS.
+		tls.Mode = cmp.Or(tls.Mode, tlsconf.VerifyFull)
+		tls.CAFile = a.serverCA
 	}
-	lines := nonEmptyTOMLLines("server_tls_sslmode", string(tls.Mode), "server_tls_ca_file", cmp.Or(a.serverCA, tls.CAFile),
+	lines := nonEmptyTOMLLines("server_tls_sslmode", string(tls.Mode), "server_tls_ca_file", tls.CAFile,
 		"server_tls_crl_file", tls.CRLFile, "server_tls_cert_file", tls.CertFile, "server_tls_key_file", tls.KeyFile,
-		"server_channel_binding", a.url.ChannelBinding)
+		"server_tls_protocols", tls.Protocols, "server_channel_binding", a.url.ChannelBinding)
 	if a.url.ConnectTimeout > 0 {
 		lines += keys("server_connect_timeout", a.url.ConnectTimeout.String())
 	}

@@ -119,6 +119,8 @@ func TestCommandsWithURLs(t *testing.T) {
 		{"check postgres://app:secret@pg1", "URL: warning: the password is on the command line"},
 		{"check postgres://app:secret@pg1?sslmode=verify-ca", "add sslrootcert=FILE"},
 		{"check postgres://app:secret@pg1?sslmode=verify-ca --server-ca " + ca, "on the command line"},
+		{"check postgres://app:secret@pg1?sslmode=require&sslrootcert=gone.crt", "certificates are not verified"},
+		{"init crl.toml postgres://app:secret@pg1?sslcrl=gone.crl --server-ca " + ca, "gone.crl, which is missing"},
 		{"serve env:EMPTY", "EMPTY is empty or not set"},
 		{"serve env:NO_SUCH_URL", "NO_SUCH_URL is empty or not set"},
 		{"serve ENV:GOOD", "lower case"},

@@ -98,17 +98,21 @@ var errNoPassword = errors.New("there is no password for the URL's user: supply 
 
 // configFromDraft builds the settings from a draft. A reload builds them again, and so rereads the password file and the certificates.
 func (a *answers) configFromDraft(d draft, warnings []config.Problem) (*config.Config, error) {
-	if err := a.findPassword(); err != nil {
+	if err := errors.Join(a.findServerTLS(), a.findPassword()); err != nil {
 		return nil, err
 	}
 	if a.password == "" {
 		return nil, errNoPassword
 	}
+	notes := slices.Clone(warnings)
+	for _, warning := range a.serverTLS.Warnings {
+		notes = append(notes, config.Problem{Rule: warning})
+	}
 	text := string(a.text(d))
 	made := config.Translation{
 		Text:    text,
 		At:      slices.Repeat([]string{urlPlaceholderPath}, strings.Count(text, "\n")),
-		Notes:   warnings,
+		Notes:   notes,
 		IsOfURL: true,
 		Load:    func(string) (*config.Config, error) { return a.configFromDraft(d, warnings) },
 	}

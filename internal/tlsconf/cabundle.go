@@ -27,7 +27,7 @@ var bundleCache = struct {
 // readBundle returns the CAs in a file. Files with the same contents share one bundle for as long as it is referenced, so the caller must
 // not change the bundle.
 func readBundle(path string) (*CABundle, error) {
-	text, err := readText(path)
+	text, err := readPathList(path, hashedCAName)
 	if err != nil {
 		return nil, err
 	}

@@ -78,11 +78,12 @@ func (s Settings) Read() (f Files, err error) {
 	for _, file := range []struct {
 		key, path string
 		to        *string
-	}{{"key_file", s.KeyFile, &f.Key}, {"cert_file", s.CertFile, &f.Cert}, {"crl_file", s.CRLFile, &f.CRL}} {
+		read      func(string) ([]byte, error)
+	}{{"key_file", s.KeyFile, &f.Key, readPEM}, {"cert_file", s.CertFile, &f.Cert, readPEM}, {"crl_file", s.CRLFile, &f.CRL, readCRLs}} {
 		if file.path == "" {
 			continue
 		}
-		b, err := readPEM(file.path)
+		b, err := file.read(file.path)
 		if err != nil {
 			return Files{}, &Fault{file.key, err}
 		}

@@ -1,15 +1,15 @@
 // Package connurl parses a PostgreSQL connection URL into values for Fencepost's settings.
 //
-// pgconn parses the URL, but turns the TLS parameters into a tls.Config. The settings need the paths of the files instead, so parameters.go
-// also parses the part after the question mark.
+// pgconn finds the hosts, the user, the password and the database. Its rules for TLS and for files are not libpq's, and the settings need the
+// paths of the files, so parameters.go also parses the part after the question mark. The rules are those of libpq 18 (decision 0137).
 //
 // No error of this package contains the URL's password, even if a typo has moved the password to another part of the URL.
 package connurl
 
 import (
-	"cmp"
 	"errors"
 	"net"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strconv"
@@ -32,16 +32,15 @@ type URL struct {
 	Target          config.Target
 	ConnectTimeout  time.Duration
 	ChannelBinding  string
-	TLS             TLS
 	// HasPassword is true if the text of the URL contains a password.
 	HasPassword bool
 
 	password config.Secret // from the URL or PGPASSWORD
-	passfile string
+	params   parameters
 }
 
 // Parse parses a URL, and completes it from the libpq environment variables that say where and how to log in. It returns an error for a
-// parameter that Fencepost cannot honour. It reads the certificates that the URL names, and so blocks on the disk.
+// parameter that Fencepost cannot honour. FindTLS and FindPassword add what depends on files.
 func Parse(text string) (*URL, error) {
 	text = strings.TrimSpace(text) // A variable that was filled from a file often ends in a newline.
 	userinfo, query, err := splitURL(text)
@@ -52,7 +51,7 @@ func Parse(text string) (*URL, error) {
 	if err != nil {
 		return nil, err
 	}
-	parsed, err := pgconn.ParseConfig(text)
+	parsed, err := pgconn.ParseConfig(withoutFiles(text, query))
 	if err != nil {
 		return nil, redactParseError(err)
 	}
@@ -67,15 +66,41 @@ func Parse(text string) (*URL, error) {
 		Target:          targetBySessionAttrs[params["target_session_attrs"]],
 		ConnectTimeout:  parsed.ConnectTimeout,
 		ChannelBinding:  params["channel_binding"],
-		passfile:        cmp.Or(params["passfile"], pathInHomeDir(".pgpass")),
+		params:          params,
 	}
 	_, passwordOfUserinfo, _ := strings.Cut(userinfo, ":")
 	u.HasPassword = passwordOfUserinfo != "" || strings.Contains("&"+query, "&password=")
-	if u.HasPassword || params["password"] != "" { // Otherwise parsed.Password is from the password file, for the first host only.
+	if parsed.Password != "" {
 		u.password = config.NewSecret(parsed.Password)
 	}
-	u.TLS, err = readTLS(params)
-	return u, err
+	return u, u.checkParametersOfHosts()
+}
+
+// withoutFiles appends parameters that keep pgconn from reading certificates and the password file. The last value of a parameter counts.
+func withoutFiles(text, query string) string {
+	const overrides = "sslmode=disable&sslrootcert=&passfile="
+	if query == "" {
+		return strings.TrimSuffix(text, "?") + "?" + overrides
+	}
+	return strings.TrimSuffix(text, "&") + "&" + overrides
+}
+
+// checkParametersOfHosts refuses the unsupported parameters that libpq applies to only one kind of host.
+func (u *URL) checkParametersOfHosts() error {
+	switch {
+	case u.params["requirepeer"] != "" && slices.ContainsFunc(u.Hosts, isSocket):
+		return errors.New("requirepeer is not supported: remove it from the URL and unset PGREQUIREPEER, or connect over TCP with sslmode=verify-full")
+	case !u.params.sendsServerName() && slices.ContainsFunc(u.Hosts, isHostName):
+		return errors.New("sslsni must be 1, because Fencepost always sends a host's name: remove it from the URL and unset PGSSLSNI, or use IP addresses")
+	}
+	return nil
+}
+
+func isSocket(addr string) bool { return strings.HasPrefix(addr, "/") }
+
+func isHostName(addr string) bool {
+	_, err := netip.ParseAddrPort(addr)
+	return err != nil && !isSocket(addr)
 }
 
 var errMisplacedDelimiter = errors.New("the URL has an @ or a ? in the wrong place. In a user name or a password, " +
@@ -120,7 +145,7 @@ func redactParseError(err error) error {
 	return errors.New("the URL cannot be used: " + quotedInput.ReplaceAllString(cause, ""))
 }
 
-// hostsOf lists each host once. pgconn repeats a host for its attempts with and without TLS.
+// hostsOf lists each host once.
 func hostsOf(parsed *pgconn.Config) (hosts []string) {
 	first := &pgconn.FallbackConfig{Host: parsed.Host, Port: parsed.Port}
 	for _, attempt := range slices.Insert(parsed.Fallbacks, 0, first) {

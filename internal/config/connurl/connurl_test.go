@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"fencepost/internal/config"
 	"fencepost/soak/rig/testcert"
@@ -39,7 +40,9 @@ func TestURLsAsPeopleWriteThem(t *testing.T) {
 		{"postgres://app@%2Frun%2Fpg:5433/shop", "", `[/run/pg:5433] app "" shop`},
 		{"postgres:///?host=/run/pg,pg2&port=5433&user=me@corp&password=a+b&dbname=shop", "", `[/run/pg:5433 pg2:5433] me@corp "a+b" shop`},
 		{"postgres://pg1", "PGUSER=app PGPASSWORD=p PGPORT=7 PGDATABASE=shop", `[pg1:7] app "p" shop`},
-		{"postgres://app:own@pg1/shop", "PGPASSWORD=p PGOPTIONS=-cx=1 PGAPPNAME=psql PGTARGETSESSIONATTRS=standby", `[pg1:5432] app "own" shop`},
+		{"postgres://app:own@pg1/shop", "PGPASSWORD=p PGOPTIONS=-cx=1 PGAPPNAME=psql", `[pg1:5432] app "own" shop`},
+		{"postgres://app@pg1/shop?", "PGTARGETSESSIONATTRS=standby", `[pg1:5432] app "" shop standby`},
+		{"postgres://app@pg1/shop?target_session_attrs=primary", "PGTARGETSESSIONATTRS=standby", `[pg1:5432] app "" shop`},
 		{"postgres://app@pg1/shop?target_session_attrs=read-write&gssencmode=disable", "", `[pg1:5432] app "" shop`},
 		{"postgres://app@pg1/shop?target_session_attrs=any", "", `[pg1:5432] app "" shop`},
 		{"postgres://app@pg1/shop?target_session_attrs=prefer-standby", "", `[pg1:5432] app "" shop prefer-standby`},
@@ -49,7 +52,7 @@ func TestURLsAsPeopleWriteThem(t *testing.T) {
 			newHome(t, strings.Fields(c.variables)...)
 			u, err := Parse(c.url)
 			try.Must(t, err)
-			got := fmt.Sprintf("%v %s %q %s %s %s %s", u.Hosts, u.User, u.FindPassword().Reveal(), u.Database, u.Target, u.ApplicationName, u.ChannelBinding)
+			got := fmt.Sprintf("%v %s %q %s %s %s %s", u.Hosts, u.User, try.Get(u.FindPassword()).Reveal(), u.Database, u.Target, u.ApplicationName, u.ChannelBinding)
 			if strings.Join(strings.Fields(got), " ") != strings.TrimSpace(c.want) {
 				t.Errorf("%s: got %s, want %s", c.url, got, c.want)
 			}
@@ -65,12 +68,13 @@ func TestPasswordFile(t *testing.T) {
 	for url, want := range map[string]string{
 		"postgres://app@pg1,pg2:5433/shop":       "of-the-second",
 		"postgres://app@pg1":                     "default-database",
-		"postgres://app@%2Frun%2Fpg/shop":        "of-a-socket",
+		"postgres://app@%2Ftmp/shop":             "of-a-socket",
+		"postgres://app@%2Frun%2Fpg/shop":        "",
 		"postgres://app@pg1/shop?passfile=other": "a:b",
 		"postgres://app:own@pg1":                 "own",
 		"postgres://other@pg1":                   "",
 	} {
-		if got := try.Get(Parse(url)).FindPassword().Reveal(); got != want {
+		if got := try.Get(try.Get(Parse(url)).FindPassword()).Reveal(); got != want {
 			t.Errorf("%s: got %q, want %q", url, got, want)
 		}
 	}
@@ -79,6 +83,7 @@ func TestPasswordFile(t *testing.T) {
 func TestTLSAsInLibpq(t *testing.T) {
 	authority := testcert.New(t)
 	pair := authority.Issue("app", nil)
+	crl := authority.Revoke(time.Now().Add(time.Hour))
 	for _, c := range []struct {
 		query, variables string
 		hasDefaultFiles  bool
@@ -96,7 +101,7 @@ func TestTLSAsInLibpq(t *testing.T) {
 	} {
 		t.Run("", func(t *testing.T) {
 			home := newHome(t, strings.Fields(c.variables)...)
-			links := map[string]string{"ca.crt": authority.CA, "app.crt": pair.Cert, "app.key": pair.Key}
+			links := map[string]string{"ca.crt": authority.CA, "ca.crl": crl, "app.crt": pair.Cert, "app.key": pair.Key}
 			if c.hasDefaultFiles {
 				try.Must(t, os.Mkdir(".postgresql", 0o700))
 				links[".postgresql/root.crt"] = authority.CA
@@ -108,7 +113,7 @@ func TestTLSAsInLibpq(t *testing.T) {
 			}
 			u, err := Parse("postgres://app@pg1/shop?" + c.query)
 			try.Must(t, err)
-			got := strings.Join(strings.Fields(strings.Trim(fmt.Sprint(u.TLS), "{}")), " ")
+			got := strings.Join(strings.Fields(strings.Trim(fmt.Sprint(try.Get(u.FindTLS(""))), "{[]}")), " ")
 			if want := strings.ReplaceAll(c.want, "~", home); got != want {
 				t.Errorf("%s %s: got %s, want %s", c.query, c.variables, got, want)
 			}
@@ -117,16 +122,17 @@ func TestTLSAsInLibpq(t *testing.T) {
 }
 
 func TestPublicCAsNeedTheHostName(t *testing.T) {
-	newHome(t)
-	u, err := Parse("postgres://app@pg1/shop?sslmode=require&sslrootcert=system")
+	newHome(t, "SSL_CERT_DIR=", "SSL_CERT_FILE=")
+	try.Must(t, os.Unsetenv("SSL_CERT_FILE"))
+	tls, err := try.Get(Parse("postgres://app@pg1/shop?sslrootcert=system")).FindTLS("")
 	if config.SystemCAFile() == "" {
 		if err == nil {
 			t.Error("the URL is accepted on a system without CAs")
 		}
 		return
 	}
-	if err != nil || u.TLS.Mode != "verify-full" || u.TLS.CAFile != config.SystemCAFile() {
-		t.Errorf("got %v, %v", u, err)
+	if err != nil || tls.Mode != "verify-full" || tls.CAFile != config.SystemCAFile() {
+		t.Errorf("got %v, %v", tls, err)
 	}
 }
 
@@ -142,7 +148,6 @@ func TestRefusalsNameTheCauseAndNotThePassword(t *testing.T) {
 		{"postgres://app:secret@pg1/shop?sslmode=yes", "", "sslmode must be one of disable, allow, prefer, require, verify-ca, verify-full"},
 		{"postgres://app:secret@pg1/shop", "PGSSLMODE=no-verify", "PGSSLMODE"},
 		{"postgres://app:secret@pg1/shop?channel_binding=on", "", "channel_binding must be one of disable, prefer, require"},
-		{"postgres://app:secret@pg1/shop?sslrootcert=missing.crt", "", "missing.crt"},
 		{"postgres://app:secret@pg1/shop?connect_timeout=5s", "", "connect_timeout"},
 		{"postgres://app@pg1/shop?pasword=secret", "", "pasword"},
 		{"postgres://app@pg1/shop?password=a&secret", "", "missing key/value separator"},

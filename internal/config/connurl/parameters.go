@@ -14,10 +14,10 @@ import (
 // parameters are the values after a URL's question mark, by name.
 type parameters map[string]string
 
-// supportedParameters are the parameters that work with any value that pgconn accepts.
+// supportedParameters are the parameters that isSupported accepts with any value. Later steps check the values.
 var supportedParameters = []string{
-	"host", "port", "user", "dbname", "password", "passfile", "application_name", "connect_timeout", "channel_binding",
-	"sslmode", "sslrootcert", "sslcert", "sslkey", "sslcrl",
+	"host", "port", "user", "dbname", "password", "passfile", "application_name", "connect_timeout", "channel_binding", "requirepeer",
+	"sslmode", "sslrootcert", "sslcert", "sslkey", "sslcrl", "sslcrldir", "sslsni", "ssl_min_protocol_version", "ssl_max_protocol_version",
 }
 
 // targetBySessionAttrs maps the values of target_session_attrs to targets. "any" is libpq's default, so it means the same as no value: the
@@ -31,49 +31,53 @@ var partlySupportedParameters = map[string][]string{
 	"target_session_attrs": slices.Sorted(maps.Keys(targetBySessionAttrs)),
 	"gssencmode":           {"disable", "prefer"},
 	"sslnegotiation":       {"postgres"},
+	"sslcertmode":          {"allow", "disable"},
+	"min_protocol_version": {"3.0"},
 }
 
-// validValues lists the valid values of the parameters for which pgconn rejects a wrong value without naming the right ones.
+// adviceByParameter says what to use in the place of an unsupported parameter.
+var adviceByParameter = map[string]string{
+	"service":      "copy the service's parameters into the URL",
+	"hostaddr":     "give the address as the host",
+	"require_auth": "except scram-sha-256 together with channel_binding=require",
+	"sslpassword":  "decrypt the key with openssl pkey",
+}
+
+// validValues lists the values that libpq accepts for some parameters. An empty value is an error there, and does not select the default.
 var validValues = map[string][]string{
 	"sslmode":         {"disable", "allow", "prefer", "require", "verify-ca", "verify-full"},
 	"channel_binding": {"disable", "prefer", "require"},
 }
 
 // parameterByEnvVariable maps the libpq environment variables that say how to log in to their URL parameters. Some variables are listed
-// only to be rejected, because ignoring them would weaken a login. pgconn itself applies the variables for the host, port, user, database
-// and timeout. Variables that describe a session, such as PGOPTIONS, are left to the clients.
+// only to be rejected, because ignoring them would weaken a login. pgconn itself applies the variables for the host, port, user, password,
+// database and timeout. Variables that describe a session, such as PGOPTIONS, are left to the clients.
 var parameterByEnvVariable = map[string]string{
-	"PGPASSWORD": "password", "PGPASSFILE": "passfile", "PGCHANNELBINDING": "channel_binding",
-	"PGSSLMODE": "sslmode", "PGSSLROOTCERT": "sslrootcert", "PGSSLCERT": "sslcert", "PGSSLKEY": "sslkey", "PGSSLCRL": "sslcrl",
-	"PGGSSENCMODE": "gssencmode", "PGSSLNEGOTIATION": "sslnegotiation",
+	"PGPASSFILE": "passfile", "PGCHANNELBINDING": "channel_binding", "PGTARGETSESSIONATTRS": "target_session_attrs",
+	"PGSSLMODE": "sslmode", "PGSSLROOTCERT": "sslrootcert", "PGSSLCRL": "sslcrl", "PGSSLCRLDIR": "sslcrldir",
+	"PGSSLCERT": "sslcert", "PGSSLKEY": "sslkey", "PGSSLCERTMODE": "sslcertmode", "PGSSLSNI": "sslsni",
+	"PGSSLMINPROTOCOLVERSION": "ssl_min_protocol_version", "PGSSLMAXPROTOCOLVERSION": "ssl_max_protocol_version",
+	"PGGSSENCMODE": "gssencmode", "PGSSLNEGOTIATION": "sslnegotiation", "PGMINPROTOCOLVERSION": "min_protocol_version",
 
 	"PGSERVICE": "service", "PGHOSTADDR": "hostaddr", "PGREQUIREAUTH": "require_auth", "PGREQUIREPEER": "requirepeer",
-	"PGREQUIRESSL": "requiressl", "PGSSLCERTMODE": "sslcertmode", "PGSSLCRLDIR": "sslcrldir",
-	"PGSSLMINPROTOCOLVERSION": "ssl_min_protocol_version",
 }
 
-// readParameters returns the parameters in a URL's query. A parameter that the query lacks is taken from its environment variable. The
-// error names every parameter and variable that Fencepost cannot honour.
+// readParameters returns the parameters in a URL's query. A parameter that the query lacks is taken from its environment variable. As in
+// libpq, an empty parameter or variable counts as given. The error names every parameter and variable that Fencepost cannot honour.
 func readParameters(query string) (parameters, error) {
 	params := parseQuery(query)
+	variableByName := params.addEnvironment()
 	var refused []string
 	for _, name := range slices.Sorted(maps.Keys(params)) {
-		if !params.isSupported(name) {
-			refused = append(refused, unsupportedMessage("the URL's parameter "+name, name))
-		}
-	}
-	if refused != nil && strings.Contains(query, "@") { // The names may be parts of a password.
-		return nil, errMisplacedDelimiter
-	}
-	for _, variable := range slices.Sorted(maps.Keys(parameterByEnvVariable)) {
-		name := parameterByEnvVariable[variable]
-		_, isInURL := params[name]
-		if isInURL || os.Getenv(variable) == "" {
-			continue
-		}
-		params[name] = os.Getenv(variable)
-		if !params.isSupported(name) {
+		variable := variableByName[name]
+		switch {
+		case params.isSupported(name):
+		case variable != "":
 			refused = append(refused, unsupportedMessage("the environment variable "+variable, name))
+		case strings.Contains(query, "@"): // The name may be a part of a password.
+			return nil, errMisplacedDelimiter
+		default:
+			refused = append(refused, unsupportedMessage("the URL's parameter "+name, name))
 		}
 	}
 	if refused != nil {
@@ -82,13 +86,29 @@ func readParameters(query string) (parameters, error) {
 	return params, params.checkValues()
 }
 
+// addEnvironment adds the parameters that only the environment sets. It returns their variables, by the parameter's name.
+func (p parameters) addEnvironment() map[string]string {
+	variableByName := map[string]string{}
+	for variable, name := range parameterByEnvVariable {
+		_, isInURL := p[name]
+		if value, isSet := os.LookupEnv(variable); isSet && !isInURL {
+			p[name] = value
+			variableByName[name] = variable
+		}
+	}
+	if _, hasMode := p["sslmode"]; !hasMode && strings.HasPrefix(os.Getenv("PGREQUIRESSL"), "1") {
+		p["sslmode"] = "require"
+	}
+	return variableByName
+}
+
 // checkValues returns an error if one of the parameters in validValues has a value that is not listed there. The error does not quote the
 // value, which a typo may have joined with the password.
 func (p parameters) checkValues() error {
 	for _, variable := range slices.Sorted(maps.Keys(parameterByEnvVariable)) {
 		name := parameterByEnvVariable[variable]
-		isLeftToPgconn := p[name] == "" || strings.Contains(p[name], "=") // pgconn has a default, or reports the missing ampersand.
-		if values := validValues[name]; values != nil && !isLeftToPgconn && !slices.Contains(values, p[name]) {
+		value, isSet := p[name]
+		if values := validValues[name]; values != nil && isSet && !slices.Contains(values, value) {
 			return fmt.Errorf("%s must be one of %s: correct it in the URL or in %s", name, strings.Join(values, ", "), variable)
 		}
 	}
@@ -104,9 +124,13 @@ func parseQuery(query string) parameters {
 		name, nameErr := url.PathUnescape(strings.TrimSpace(rawName))
 		value, valueErr := url.PathUnescape(strings.TrimSpace(rawValue))
 		switch {
-		case !hasValue || nameErr != nil || valueErr != nil:
+		case !hasValue || strings.Contains(rawValue, "=") || nameErr != nil || valueErr != nil:
 		case name == "ssl" && value == "true": // libpq accepts this spelling from JDBC.
 			params["sslmode"] = "require"
+		case name == "requiressl" && strings.HasPrefix(value, "1"):
+			params["sslmode"] = "require"
+		case name == "requiressl":
+			params["sslmode"] = "prefer"
 		default:
 			params[name] = value
 		}
@@ -114,7 +138,19 @@ func parseQuery(query string) parameters {
 	return params
 }
 
+// sendsServerName reports whether libpq would send a host's name in the TLS handshake, where the network can read it.
+func (p parameters) sendsServerName() bool {
+	value, isSet := p["sslsni"]
+	return !isSet || strings.HasPrefix(value, "1")
+}
+
 func (p parameters) isSupported(name string) bool {
+	switch name {
+	case "hostaddr":
+		return p[name] == ""
+	case "require_auth": // Channel binding refuses every other method.
+		return p[name] == "" || p[name] == "scram-sha-256" && p["channel_binding"] == "require"
+	}
 	return slices.Contains(supportedParameters, name) || slices.Contains(partlySupportedParameters[name], p[name])
 }
 
@@ -123,6 +159,9 @@ func (p parameters) isSupported(name string) bool {
 func unsupportedMessage(subject, name string) string {
 	if values := partlySupportedParameters[name]; values != nil {
 		return subject + " is supported only with these values: " + strings.Join(values, ", ")
+	}
+	if advice := adviceByParameter[name]; advice != "" {
+		return subject + " is not supported (" + advice + ")"
 	}
 	return subject + " is not supported"
 }

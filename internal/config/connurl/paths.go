@@ -1,0 +1,57 @@
+package connurl
+
+import (
+	"io/fs"
+	"os"
+	"os/user"
+	"path/filepath"
+	"strconv"
+)
+
+// groupAndOthers are the permissions that libpq forbids for a key and for the password file.
+const groupAndOthers fs.FileMode = 0o077
+
+// pathInHomeDir joins the user's home directory and path. Like libpq, it reads the password database if HOME is unset or empty. It
+// returns "" if there is no home directory.
+func pathInHomeDir(path string) string {
+	home := os.Getenv("HOME")
+	if home == "" {
+		account, err := user.LookupId(strconv.Itoa(os.Geteuid()))
+		if err != nil {
+			return ""
+		}
+		home = account.HomeDir
+	}
+	return absolutePath(home + "/" + path)
+}
+
+// pathOrLibpqDefault returns the path that a parameter names or, if that is empty, the path of defaultName in ~/.postgresql.
+func pathOrLibpqDefault(named, defaultName string) string {
+	if named != "" {
+		return absolutePath(named)
+	}
+	return pathInHomeDir(filepath.Join(".postgresql", defaultName))
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+// absolutePath makes a path absolute, so that it stays valid in a settings file that is written to another directory.
+func absolutePath(path string) string {
+	if full, err := filepath.Abs(path); err == nil {
+		return full
+	}
+	return path
+}
+
+// absolutePaths splits a list of paths at its colons, and makes each path absolute. Like OpenSSL, it skips empty entries.
+func absolutePaths(list string) (paths []string) {
+	for _, path := range filepath.SplitList(list) {
+		if path != "" {
+			paths = append(paths, absolutePath(path))
+		}
+	}
+	return paths
+}
