@@ -56,6 +56,18 @@ func TestURLRunsWhatInitWrites(t *testing.T) {
 	}
 }
 
+func TestReloadOfAURLFindsANewCRL(t *testing.T) {
+	inNewHome(t)
+	ca := testcert.New(t)
+	served := loadURL(t, "postgres://app:p@pg1?sslmode=verify-full&sslrootcert="+ca.CA)
+	crl := filepath.Join(os.Getenv("HOME"), ".postgresql", "root.crl")
+	try.Must(t, os.Mkdir(filepath.Dir(crl), 0o700))
+	try.Must(t, os.Symlink(ca.Revoke(time.Now().AddDate(0, 0, 1)), crl))
+	if got := try.Get(served.Reload()).Fencepost.ServerTLSCRLFile; got != crl {
+		t.Errorf("the CRL file is %q, want %q", got, crl)
+	}
+}
+
 // stateFileOfURL returns the path at which serve keeps the state of a URL.
 func stateFileOfURL(t *testing.T, url string) string {
 	t.Helper()
@@ -121,6 +133,7 @@ func TestCommandsWithURLs(t *testing.T) {
 		{"check postgres://app:secret@pg1?sslmode=verify-ca --server-ca " + ca, "on the command line"},
 		{"check postgres://app:secret@pg1?sslmode=require&sslrootcert=gone.crt", "certificates are not verified"},
 		{"init crl.toml postgres://app:secret@pg1?sslcrl=gone.crl --server-ca " + ca, "gone.crl, which is missing"},
+		{"check postgres://app:secret@pg1?sslrootcert=" + ca, "sslrootcert has no effect"},
 		{"serve env:EMPTY", "EMPTY is empty or not set"},
 		{"serve env:NO_SUCH_URL", "NO_SUCH_URL is empty or not set"},
 		{"serve ENV:GOOD", "lower case"},

@@ -336,7 +336,8 @@ type Fencepost struct {
 	// "verify-full" checks the host name too. With a CA file, "require" means "verify-ca", except with like_pgbouncer. It also
 	// applies to monitors and cancel requests. A change replaces the existing connections.
 	ServerTLSMode SSLMode `group:"TLS with servers" key:"server_tls_sslmode" default:"prefer" reload:"yes" compare:"behaviour"`
-	// PEM file with the CAs that sign the servers' certificates. It must have the root CA.
+	// PEM file with the CAs that sign the servers' certificates. It must have the root CA. It may also be a directory that "openssl
+	// rehash" has prepared, or a list of absolute paths with colons between them. The same holds for server_tls_crl_file.
 	ServerTLSCAFile string `key:"server_tls_ca_file" default:"" reload:"yes" compare:"none"`
 	// Like client_tls_crl_file, for the servers' certificates. It is used whenever they are verified.
 	ServerTLSCRLFile string `key:"server_tls_crl_file" default:"" reload:"yes" compare:"none"`

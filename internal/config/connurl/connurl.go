@@ -98,9 +98,11 @@ func (u *URL) checkParametersOfHosts() error {
 
 func isSocket(addr string) bool { return strings.HasPrefix(addr, "/") }
 
+func isTCP(addr string) bool { return !isSocket(addr) }
+
 func isHostName(addr string) bool {
 	_, err := netip.ParseAddrPort(addr)
-	return err != nil && !isSocket(addr)
+	return err != nil && isTCP(addr)
 }
 
 var errMisplacedDelimiter = errors.New("the URL has an @ or a ? in the wrong place. In a user name or a password, " +

@@ -149,7 +149,7 @@ func (p parameters) isSupported(name string) bool {
 	case "hostaddr":
 		return p[name] == ""
 	case "require_auth": // Channel binding refuses every other method.
-		return p[name] == "" || p[name] == "scram-sha-256" && p["channel_binding"] == "require"
+		return p[name] == "scram-sha-256" && p["channel_binding"] == "require"
 	}
 	return slices.Contains(supportedParameters, name) || slices.Contains(partlySupportedParameters[name], p[name])
 }

@@ -23,17 +23,17 @@ func (u *URL) FindPassword() (config.Secret, error) {
 		return u.password, nil
 	}
 	path := cmp.Or(u.params["passfile"], pathInHomeDir(".pgpass"))
-	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
-		if info.Mode()&groupAndOthers != 0 {
-			return config.Secret{}, fmt.Errorf("other users have access to the password file %s: run chmod 600 on it, or use PGPASSWORD", path)
-		}
-		passfile, err := pgpassfile.ReadPassfile(path)
-		if err != nil {
-			return config.Secret{}, fmt.Errorf("read the password file: %w", err)
-		}
-		return u.lookUpPassword(passfile), nil
+	if !isRegularFile(path) {
+		return config.Secret{}, nil
 	}
-	return config.Secret{}, nil
+	if info, err := os.Stat(path); err == nil && info.Mode()&groupAndOthers != 0 {
+		return config.Secret{}, fmt.Errorf("other users have access to the password file %s: run chmod 600 on it, or use PGPASSWORD", path)
+	}
+	passfile, err := pgpassfile.ReadPassfile(path)
+	if err != nil {
+		return config.Secret{}, fmt.Errorf("read the password file: %w", err)
+	}
+	return u.lookUpPassword(passfile), nil
 }
 
 func (u *URL) lookUpPassword(passfile *pgpassfile.Passfile) config.Secret {

@@ -38,6 +38,11 @@ func exists(path string) bool {
 	return err == nil
 }
 
+func isRegularFile(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode().IsRegular()
+}
+
 // absolutePath makes a path absolute, so that it stays valid in a settings file that is written to another directory.
 func absolutePath(path string) string {
 	if full, err := filepath.Abs(path); err == nil {

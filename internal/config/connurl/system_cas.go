@@ -24,7 +24,7 @@ func systemCAs() (string, error) {
 		dirs = systemCADir
 	}
 	var paths []string
-	if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() {
+	if isRegularFile(file) {
 		paths = append(paths, absolutePath(file))
 	}
 	for _, dir := range absolutePaths(dirs) {

@@ -18,7 +18,7 @@ type TLS struct {
 	Mode                               tlsconf.Mode
 	CAFile, CRLFile, CertFile, KeyFile string
 	Protocols                          string
-	// Warnings name the files that the URL asks for, and that libpq would silently do without because they are missing.
+	// Warnings name the files that the URL asks for, and that are not used. libpq connects in these cases too, but says nothing.
 	Warnings []string
 }
 
@@ -38,11 +38,11 @@ func (u *URL) FindTLS(ownCA string) (TLS, error) {
 	switch {
 	case err != nil || t.Mode == tlsconf.Disable:
 		return t, err
-	case ownCA == "" && !slices.ContainsFunc(u.Hosts, func(addr string) bool { return !isSocket(addr) }):
+	case ownCA == "" && !slices.ContainsFunc(u.Hosts, isTCP):
 		return TLS{}, nil // A Unix socket has no TLS, so libpq needs none of the files.
 	case isSystem:
 		t.CAFile, err = systemCAs()
-	case ownCA == "" && t.Mode.Requires():
+	case ownCA == "":
 		err = t.findRootCertificate(u.params)
 	}
 	if err != nil {
@@ -57,14 +57,27 @@ func (u *URL) FindTLS(ownCA string) (TLS, error) {
 	return t, err
 }
 
-// findRootCertificate sets CAFile. With a root certificate, libpq verifies the server under sslmode=require too.
+// isNeeded reports whether libpq would refuse to log in without TLS.
+func (t *TLS) isNeeded(params parameters) bool {
+	return t.Mode.Requires() || params["channel_binding"] == "require"
+}
+
+// findRootCertificate sets CAFile. With a root certificate, libpq verifies the server in every mode. But under prefer and allow it also
+// takes a connection without TLS, so the verification protects nothing there, unless channel binding rules that connection out.
 func (t *TLS) findRootCertificate(params parameters) error {
 	named := params["sslrootcert"]
 	path := pathOrLibpqDefault(named, "root.crt")
+	info, err := os.Stat(path)
 	switch {
-	case exists(path):
+	case !t.isNeeded(params):
+		if named != "" {
+			t.Warnings = append(t.Warnings, "sslrootcert has no effect with sslmode prefer or allow. To verify the servers, add sslmode=verify-full")
+		}
+	case err == nil && info.IsDir():
+		return fmt.Errorf("%s is a directory: give sslrootcert the file with the servers' CA", path)
+	case err == nil:
 		t.CAFile = path
-		if t.Mode == tlsconf.Require {
+		if !t.Mode.Verifies() {
 			t.Mode = tlsconf.VerifyCA
 		}
 	case t.Mode.Verifies():
@@ -98,7 +111,7 @@ func (t *TLS) findClientCertificate(params parameters) error {
 	cert := pathOrLibpqDefault(params["sslcert"], "postgresql.crt")
 	_, err := os.Stat(cert)
 	switch {
-	case errors.Is(err, fs.ErrPermission) && t.Mode.Requires(): // The same directory may hide a root certificate or a CRL.
+	case errors.Is(err, fs.ErrPermission) && t.isNeeded(params): // The same directory may hide a root certificate or a CRL.
 		return fmt.Errorf("cannot look for a client certificate: %w. Correct HOME or the permissions, or add sslcertmode=disable", err)
 	case err != nil && params["sslcert"] != "":
 		t.warnOfMissingFile("sslcert", cert, "the servers get no client certificate")

@@ -145,6 +145,20 @@ func TestURLFollowsAFailoverAndRemembersIt(t *testing.T) {
 	Mentions(t, "the log", other.Log(), `"state_file":"`+filepath.Join(home, "fencepost"))
 }
 
+func TestURLTakesItsTargetFromTheEnvironment(t *testing.T) {
+	t.Parallel()
+	g := StartGroup(t, Front{Standbys: 1})
+	home, location := t.TempDir(), urlOf(appWithPassword, "e2e", g.Nodes...)
+	env := []string{"PGTARGETSESSIONATTRS=standby"}
+	const tellPort = "SELECT inet_server_port()::text"
+	psql := exec.CommandContext(t.Context(), filepath.Join(g.Node.BinDir, "psql"), "-XAtc", tellPort, location)
+	psql.Env = append(bareEnvironment(home), env...)
+	want, err := psql.CombinedOutput()
+	Must(t, err, string(want))
+	got, err := value(t.Context(), layURLPooler(t, home, env, location).start().place("e2e"), tellPort)
+	Check(t, "the server", got, err, strings.TrimSpace(string(want)))
+}
+
 func TestURLKeepsItsPasswordAndAdmitsNobodyElse(t *testing.T) {
 	t.Parallel()
 	server, database := NewDatabase(t, "15")

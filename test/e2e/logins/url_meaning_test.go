@@ -42,6 +42,8 @@ type urlCase struct {
 	psql string
 	// advice is a part of Fencepost's error. If it is set, Fencepost must refuse even if psql connects.
 	advice string
+	// instead is Fencepost's outcome where it gives more protection than psql.
+	instead string
 }
 
 const (
@@ -81,7 +83,12 @@ var urlCases = map[string][]urlCase{
 		{query: "sslmode=require", env: "PGSSLROOTCERT=other.crt", psql: notConnected},
 		{query: "sslmode=require", env: "PGSSLROOTCERT=", home: homeOtherCA, psql: notConnected},
 		{query: "sslmode=require&sslrootcert=missing.crt", home: homeOtherCA, psql: overTLS13},
+		{query: "sslmode=require&sslrootcert=hashed", psql: notConnected},
 		{home: homeCA, psql: overTLS13},
+		{home: homeOtherCA, psql: inPlainText, instead: overTLS13},
+		{query: "channel_binding=require", home: homeOtherCA, psql: notConnected},
+		{query: "channel_binding=require", home: homeCA + homeRevoking, psql: notConnected},
+		{query: "channel_binding=require", home: homeCA, psql: overTLS13},
 	},
 	"system": {
 		{query: "sslrootcert=system", psql: notConnected},
@@ -123,7 +130,8 @@ var urlCases = map[string][]urlCase{
 		{env: "PGCHANNELBINDING=", psql: notConnected},
 		{query: "channel_binding=require&sslmode=allow", psql: notConnected},
 		{env: "PGREQUIREAUTH=scram-sha-256", psql: overTLS13, advice: "channel_binding=require"},
-		{query: "require_auth=&hostaddr=&sslcrldir=", env: "PGREQUIREAUTH=gss", psql: overTLS13},
+		{env: "PGREQUIREAUTH=", psql: notConnected},
+		{query: "hostaddr=&sslcrldir=", env: "PGSSLCRLDIR=revoking", psql: overTLS13},
 		{env: "PGREQUIREPEER=nobody", psql: overTLS13},
 		{query: "host=SOCKETS", env: "PGREQUIREPEER=nobody", psql: notConnected, advice: "PGREQUIREPEER"},
 		{env: "PGHOSTADDR=127.0.0.1", psql: overTLS13, advice: "as the host"},
@@ -178,7 +186,9 @@ func TestURLMeansWhatItMeansToPsql(t *testing.T) {
 		}
 	})
 	t.Run("--server-ca keeps the CRL", func(t *testing.T) {
-		out, _ := l.run(t, l.environment(t, urlCase{}), try.Get(Program()), "check", "--connect", "--server-ca", "ca.crt", l.url("sslcrl=revoking.crl"))
+		location := l.url("sslcrl=revoking.crl")
+		outcome, out := l.connect(t, l.environment(t, urlCase{}), try.Get(Program()), "check", "--connect", "--server-ca", "ca.crt", location)
+		Same(t, "the outcome", outcome, notConnected)
 		Mentions(t, "the check", out, "revoked")
 	})
 }
@@ -300,6 +310,7 @@ func (l *urlLab) compare(t *testing.T, c urlCase, prefix []string) {
 	}
 	want, output := l.connect(t, env, command(l.psql, "-Xwc", "", location)...)
 	expect("psql", c.psql, "", want, output)
+	want = cmp.Or(c.instead, want)
 	if c.advice != "" {
 		want = notConnected
 	}
