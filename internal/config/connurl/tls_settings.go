@@ -109,14 +109,13 @@ func (t *TLS) findCRLs(params parameters, mayUseDefault bool) {
 // findClientCertificate sets CertFile and KeyFile. Without a certificate, libpq does not look for a key.
 func (t *TLS) findClientCertificate(params parameters) error {
 	cert := pathOrLibpqDefault(params["sslcert"], "postgresql.crt")
-	_, err := os.Stat(cert)
-	switch {
-	case errors.Is(err, fs.ErrPermission) && t.isNeeded(params): // The same directory may hide a root certificate or a CRL.
+	if _, err := os.Stat(cert); errors.Is(err, fs.ErrPermission) && t.isNeeded(params) { // The directory may also hide a root certificate.
 		return fmt.Errorf("cannot look for a client certificate: %w. Correct HOME or the permissions, or add sslcertmode=disable", err)
-	case err != nil && params["sslcert"] != "":
-		t.warnOfMissingFile("sslcert", cert, "the servers get no client certificate")
-		return nil
-	case err != nil:
+	}
+	if !exists(cert) {
+		if params["sslcert"] != "" {
+			t.warnOfMissingFile("sslcert", cert, "the servers get no client certificate")
+		}
 		return nil
 	}
 	key := pathOrLibpqDefault(params["sslkey"], "postgresql.key")
