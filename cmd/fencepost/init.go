@@ -335,8 +335,8 @@ func (a *answers) write(path string, out io.Writer) error {
 		a.reportWritten(d, out)
 	}
 	fmt.Fprint(out, aboutState)
-	for _, w := range a.serverTLS.Warnings {
-		fmt.Fprintln(out, "warning:", w)
+	if a.serverTLS.Warning != "" {
+		fmt.Fprintln(out, "warning:", a.serverTLS.Warning)
 	}
 	for _, w := range checked.Warnings() {
 		fmt.Fprintln(out, "warning:", w)

@@ -105,8 +105,8 @@ func (a *answers) configFromDraft(d draft, warnings []config.Problem) (*config.C
 		return nil, errNoPassword
 	}
 	notes := slices.Clone(warnings)
-	for _, warning := range a.serverTLS.Warnings {
-		notes = append(notes, config.Problem{Rule: warning})
+	if a.serverTLS.Warning != "" {
+		notes = append(notes, config.Problem{Rule: a.serverTLS.Warning})
 	}
 	text := string(a.text(d))
 	made := config.Translation{

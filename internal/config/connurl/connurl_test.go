@@ -113,7 +113,7 @@ func TestTLSAsInLibpq(t *testing.T) {
 			}
 			u, err := Parse("postgres://app@pg1/shop?" + c.query)
 			try.Must(t, err)
-			got := strings.Join(strings.Fields(strings.Trim(fmt.Sprint(try.Get(u.FindTLS(""))), "{[]}")), " ")
+			got := strings.Join(strings.Fields(strings.Trim(fmt.Sprint(try.Get(u.FindTLS(""))), "{}")), " ")
 			if want := strings.ReplaceAll(c.want, "~", home); got != want {
 				t.Errorf("%s %s: got %s, want %s", c.query, c.variables, got, want)
 			}

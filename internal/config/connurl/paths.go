@@ -33,11 +33,6 @@ func pathOrLibpqDefault(named, defaultName string) string {
 	return pathInHomeDir(filepath.Join(".postgresql", defaultName))
 }
 
-func exists(path string) bool {
-	_, err := os.Stat(path)
-	return err == nil
-}
-
 func isRegularFile(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.Mode().IsRegular()

@@ -18,12 +18,14 @@ type TLS struct {
 	Mode                               tlsconf.Mode
 	CAFile, CRLFile, CertFile, KeyFile string
 	Protocols                          string
-	// Warnings name the files that the URL asks for, and that are not used. libpq connects in these cases too, but says nothing.
-	Warnings []string
+	// Warning is set if the URL names a root certificate that its mode does not use.
+	Warning string
 }
 
 // FindTLS derives the TLS settings by libpq's rules, including its default files in ~/.postgresql. It looks for the files on each call.
 // If ownCA is not empty, it becomes CAFile unchanged, and the mode is raised to verify-full unless it is verify-ca.
+//
+// A missing file that a parameter names is an error. libpq skips such a file, so a typo there would turn a check off.
 func (u *URL) FindTLS(ownCA string) (TLS, error) {
 	t := TLS{Mode: tlsconf.Mode(u.params["sslmode"]), CAFile: ownCA}
 	isSystem := ownCA == "" && u.params["sslrootcert"] == "system"
@@ -45,11 +47,11 @@ func (u *URL) FindTLS(ownCA string) (TLS, error) {
 	case ownCA == "":
 		err = t.findRootCertificate(u.params)
 	}
+	if err == nil && t.Mode.Verifies() {
+		err = t.findCRLs(u.params, !isSystem)
+	}
 	if err != nil {
 		return TLS{}, err
-	}
-	if t.Mode.Verifies() {
-		t.findCRLs(u.params, !isSystem)
 	}
 	if u.params["sslcertmode"] != "disable" {
 		err = t.findClientCertificate(u.params)
@@ -69,9 +71,11 @@ func (t *TLS) findRootCertificate(params parameters) error {
 	path := pathOrLibpqDefault(named, "root.crt")
 	info, err := os.Stat(path)
 	switch {
+	case err != nil && named != "":
+		return missingFileError("sslrootcert", err)
 	case !t.isNeeded(params):
 		if named != "" {
-			t.Warnings = append(t.Warnings, "sslrootcert has no effect with sslmode prefer or allow. To verify the servers, add sslmode=verify-full")
+			t.Warning = "sslrootcert has no effect with sslmode prefer or allow. To verify the servers, add sslmode=verify-full"
 		}
 	case err == nil && info.IsDir():
 		return fmt.Errorf("%s is a directory: give sslrootcert the file with the servers' CA", path)
@@ -83,39 +87,38 @@ func (t *TLS) findRootCertificate(params parameters) error {
 	case t.Mode.Verifies():
 		return fmt.Errorf("sslmode is %s, but the servers' CA is not in %s: add sslrootcert=FILE to the URL, or sslrootcert=system for a public CA",
 			t.Mode, cmp.Or(path, "~/.postgresql/root.crt"))
-	case named != "":
-		t.warnOfMissingFile("sslrootcert", path, "the servers' certificates are not verified")
 	}
 	return nil
 }
 
 // findCRLs sets CRLFile. A missing directory stays in it and fails later, because libpq then refuses every server.
-func (t *TLS) findCRLs(params parameters, mayUseDefault bool) {
+func (t *TLS) findCRLs(params parameters, mayUseDefault bool) error {
 	named, dir := params["sslcrl"], params["sslcrldir"]
 	var paths []string
 	if named != "" || dir == "" && mayUseDefault {
-		if path := pathOrLibpqDefault(named, "root.crl"); exists(path) {
+		path := pathOrLibpqDefault(named, "root.crl")
+		if _, err := os.Stat(path); err == nil {
 			paths = append(paths, path)
 		} else if named != "" {
-			t.warnOfMissingFile("sslcrl", path, "the certificates that it revokes are accepted")
+			return missingFileError("sslcrl", err)
 		}
 	}
 	if dir != "" {
 		paths = append(paths, absolutePaths(dir)...)
 	}
 	t.CRLFile = tlsconf.JoinPathList(paths)
+	return nil
 }
 
 // findClientCertificate sets CertFile and KeyFile. Without a certificate, libpq does not look for a key.
 func (t *TLS) findClientCertificate(params parameters) error {
 	cert := pathOrLibpqDefault(params["sslcert"], "postgresql.crt")
-	if _, err := os.Stat(cert); errors.Is(err, fs.ErrPermission) && t.isNeeded(params) { // The directory may also hide a root certificate.
+	switch _, err := os.Stat(cert); {
+	case err != nil && params["sslcert"] != "":
+		return missingFileError("sslcert", err)
+	case errors.Is(err, fs.ErrPermission) && t.isNeeded(params): // The directory may also hide a root certificate.
 		return fmt.Errorf("cannot look for a client certificate: %w. Correct HOME or the permissions, or add sslcertmode=disable", err)
-	}
-	if !exists(cert) {
-		if params["sslcert"] != "" {
-			t.warnOfMissingFile("sslcert", cert, "the servers get no client certificate")
-		}
+	case err != nil:
 		return nil
 	}
 	key := pathOrLibpqDefault(params["sslkey"], "postgresql.key")
@@ -140,8 +143,8 @@ func isPrivateKeyFile(info fs.FileInfo) bool {
 	return info.Mode().IsRegular() && info.Mode()&forbidden == 0
 }
 
-func (t *TLS) warnOfMissingFile(parameter, path, consequence string) {
-	t.Warnings = append(t.Warnings, fmt.Sprintf("%s names %s, which is missing, so %s. Correct the path", parameter, path, consequence))
+func missingFileError(parameter string, err error) error {
+	return fmt.Errorf("cannot find the file that %s names: %w. Correct the path in the URL or in PG%s", parameter, err, strings.ToUpper(parameter))
 }
 
 // tlsProtocols returns the value of server_tls_protocols, or "" for TLS 1.2 and 1.3. Older versions stay off, as they do in OpenSSL 3.
