@@ -13,9 +13,11 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/spf13/cobra"
 
 	"fencepost/internal/config"
+	"fencepost/internal/config/connurl"
 	"fencepost/internal/guard"
 	"fencepost/soak/trial"
 	"fencepost/soak/trial/report"
@@ -61,6 +63,7 @@ not read the ledger back.`,
 			config.RestoreLibpqVariables()
 			o.URLs = urls
 			o.Say = c.ErrOrStderr()
+			o.ParseURL = func(url string) (*pgconn.Config, error) { return connurl.ClientConfig(url, o.Say) }
 			load, hurry, stop := soakSignalContexts(c.Context())
 			defer stop()
 			rep, err := trial.Run(load, hurry, o)

@@ -18,6 +18,7 @@ import (
 
 	"fencepost/cmd/fencepost/top"
 	"fencepost/internal/config"
+	"fencepost/internal/config/connurl"
 	"fencepost/internal/safetext"
 )
 
@@ -111,7 +112,7 @@ func loginCommand[S any](c *cobra.Command, connect func(context.Context, *pgconn
 		}
 		var failures, lastFailure error
 		for _, way := range found.connStrings {
-			login, err := pgconn.ParseConfig(way)
+			login, err := connurl.ClientConfig(way, c.ErrOrStderr())
 			if err != nil {
 				return err
 			}

@@ -79,7 +79,7 @@ func hashedFiles(dir string, hashedName *regexp.Regexp) (files []string, err err
 		if !hashedName.MatchString(entry.Name()) {
 			continue
 		}
-		path := filepath.Join(dir, entry.Name())
+		path := dir + "/" + entry.Name() // filepath.Join would remove a ".." that follows a symbolic link.
 		if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
 			files = append(files, path)
 		}

@@ -122,6 +122,16 @@ func (b bound) ConnectionState() tls.ConnectionState {
 	return tls.ConnectionState{}
 }
 
+// ForHost returns a copy of the result of ForServers for the server with the given name.
+func ForHost(cfg *tls.Config, host string) *tls.Config {
+	cfg = cfg.Clone()
+	if !cfg.InsecureSkipVerify {
+		installLibpqHostnameCheck(cfg, host)
+	}
+	cfg.ServerName = host
+	return cfg
+}
+
 // Secure asks the server at the other end of nc, which has just been connected, for TLS, and shakes hands. host is its name in the settings.
 // With prefer it returns nc if the server declines; Unix sockets stay plain. It blocks until ctx ends. With an error nc must be closed.
 func (k *Keeper) Secure(ctx context.Context, nc net.Conn, host string, mode Mode) (net.Conn, error) {
@@ -132,11 +142,7 @@ func (k *Keeper) Secure(ctx context.Context, nc net.Conn, host string, mode Mode
 	if cfg == nil {
 		return nil, errors.New("the TLS settings for this host changed while connecting")
 	}
-	cfg = cfg.Clone()
-	if !cfg.InsecureSkipVerify {
-		installLibpqHostnameCheck(cfg, host)
-	}
-	cfg.ServerName = host
+	cfg = ForHost(cfg, host)
 	interrupted := guard.AfterContextDone(ctx, guard.LogOnly, func() { _ = nc.SetDeadline(time.Unix(1, 0)) })
 	defer interrupted()
 	answer := [1]byte{}

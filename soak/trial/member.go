@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net"
 	"slices"
 	"strconv"
@@ -28,7 +27,7 @@ type member struct {
 	hasty    bool // a time limit of its own ends statements younger than youngRequest
 }
 
-func parseMembers(urls []string) (members []*member, _ error) {
+func parseMembers(urls []string, parseURL func(string) (*pgconn.Config, error)) (members []*member, _ error) {
 	for i, url := range urls {
 		config, err := parseURL(url)
 		if err != nil {
@@ -50,27 +49,6 @@ func parseMembers(urls []string) (members []*member, _ error) {
 		members = append(members, &member{index: i, name: name, config: config})
 	}
 	return members, nil
-}
-
-// parseURL quotes nothing of url in its errors. The driver's do, and cannot tell where the password of a broken URL ends.
-func parseURL(url string) (*pgconn.Config, error) {
-	const spelling = `write postgres://user:password@host:port/database, or "host=… port=… user=… dbname=…" as one argument`
-	scheme, rest, _ := strings.Cut(url, "://")
-	isURL := scheme == "postgres" || scheme == "postgresql"
-	if key, _, pairs := strings.Cut(url, "="); !isURL && (!pairs || strings.ContainsAny(key, ":/@")) {
-		return nil, errors.New(spelling)
-	}
-	// With these characters in a password, a part of it would be taken for the host or the database, and shown as such.
-	if at := strings.LastIndex(rest, "@"); isURL && at >= 0 && strings.ContainsAny(rest[:at], "@/?#") {
-		return nil, errors.New("write @ / ? # in a name or password as %40 %2F %3F %23, or give the password in PGPASSWORD")
-	}
-	config, err := pgconn.ParseConfig(url)
-	if file, ok := errors.AsType[*fs.PathError](err); ok {
-		return nil, file
-	} else if err != nil {
-		return nil, errors.New("check its port, its parameters, PG… variables, and that % is written as %25; " + spelling)
-	}
-	return config, nil
 }
 
 // connect logs in under an application_name.

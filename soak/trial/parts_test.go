@@ -2,25 +2,31 @@ package trial
 
 import (
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"fencepost/internal/config/connurl"
 	"fencepost/soak/trial/report"
 )
+
+func parseQuietly(url string) (*pgconn.Config, error) { return connurl.ClientConfig(url, io.Discard) }
 
 func TestPasswordsAreNeverShown(t *testing.T) {
 	t.Parallel()
 	for _, url := range []string{
 		"postgres://app:SECRET@127.0.0.1:x/db", "postgres://app:SECRET%zz@127.0.0.1/db", "postgres://app:1/SECRET@127.0.0.1/db", "postgres://app:a@SECRET@127.0.0.1/db",
-		"postgres://app:SECRET#@127.0.0.1/db", "postgres://app:SECRET", "app:SECRET@127.0.0.1/db?sslmode=disable", "mysql://app:SECRET@127.0.0.1/db", "SECRET",
-		"host=127.0.0.1 password=a SECRET", "host=127.0.0.1 password='SECRET", "postgres://127.0.0.1/db?password=SECRET&sslmode=odd",
+		"postgres://app:1/SECRET?SECRET=@127.0.0.1/db", "postgres://app:SECRET", "app:SECRET@127.0.0.1/db?sslmode=disable", "mysql://app:SECRET@127.0.0.1/db", "SECRET",
+		"host=127.0.0.1 password=a SECRET", "password=a SECRET=b", "host=127.0.0.1 password='SECRET", "postgres://127.0.0.1/db?password=SECRET&sslmode=odd",
 	} {
-		if members, err := parseMembers([]string{url}); err == nil || strings.Contains(err.Error(), "SECRET") {
+		if members, err := parseMembers([]string{url}, parseQuietly); err == nil || strings.Contains(err.Error(), "SECRET") {
 			t.Errorf("%s: %v, %v", url, members, err)
 		}
 	}
-	members, err := parseMembers([]string{"postgres://app:SECRET%40@[::1]:1,h:2/db?password=SECRET", "host=h port=2 dbname=db password='SECRET @'"})
+	members, err := parseMembers([]string{"postgres://app:SECRET#%40@[::1]:1,h:2/db?password=SECRET", "host=h port=2 dbname=db password='SECRET @'"}, parseQuietly)
 	if err != nil || members[0].name != "[::1]:1,h:2/db" || members[1].name != "h:2/db" {
 		t.Errorf("%v, %v", members, err)
 	}

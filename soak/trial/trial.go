@@ -21,6 +21,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
 	"fencepost/soak/ledger"
 	"fencepost/soak/rig/figures"
 	"fencepost/soak/rig/poll"
@@ -37,6 +39,9 @@ type Options struct {
 	Settle  time.Duration // how long the end waits for a primary and for running writes, and again to remove the schema
 	Version string        // of the program, for the report
 	Say     io.Writer     // takes the progress
+
+	// ParseURL parses one of the URLs. Its errors must not contain a password.
+	ParseURL func(string) (*pgconn.Config, error)
 }
 
 func (o Options) check() error {
@@ -76,7 +81,7 @@ func Run(load, hurry context.Context, o Options) (*report.Report, error) {
 	if err := o.check(); err != nil {
 		return nil, err
 	}
-	members, err := parseMembers(o.URLs)
+	members, err := parseMembers(o.URLs, o.ParseURL)
 	if err != nil {
 		return nil, err
 	}

@@ -46,7 +46,7 @@ func (s *soak) start(settle time.Duration, urls ...string) {
 	load, stop := context.WithCancel(s.Context())
 	s.stop = stop
 	s.result = sync.OnceValues(func() (*report.Report, error) {
-		return Run(load, s.Context(), Options{URLs: urls, Clients: 4, Rate: 200, Timeout: time.Minute, Settle: settle, Say: io.Discard})
+		return Run(load, s.Context(), Options{URLs: urls, Clients: 4, Rate: 200, Timeout: time.Minute, Settle: settle, Say: io.Discard, ParseURL: parseQuietly})
 	})
 	go s.result()
 }
@@ -202,7 +202,7 @@ func TestOneServer(t *testing.T) {
 			s.end(0, nil, "The promises held.", " 0 refused, ")
 		},
 		"ends by itself": func(s *soak) {
-			rep, err := Run(s.Context(), s.Context(), Options{URLs: []string{s.url(node.Addr())}, For: time.Second, Clients: 1, Timeout: time.Minute, Settle: time.Minute, Say: io.Discard})
+			rep, err := Run(s.Context(), s.Context(), Options{URLs: []string{s.url(node.Addr())}, For: time.Second, Clients: 1, Timeout: time.Minute, Settle: time.Minute, Say: io.Discard, ParseURL: parseQuietly})
 			if err != nil || rep.ExitCode() != 0 {
 				s.Errorf("%v %+v", err, rep)
 			}

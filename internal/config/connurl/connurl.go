@@ -1,4 +1,5 @@
-// Package connurl parses a PostgreSQL connection URL into values for Fencepost's settings.
+// Package connurl parses a PostgreSQL connection URL into values for Fencepost's settings, or into the configuration of a command's own
+// connection.
 //
 // pgconn finds the hosts, the user, the password and the database. Its rules for TLS and for files are not libpq's, and the settings need the
 // paths of the files, so parameters.go also parses the part after the question mark. The rules are those of libpq 18 (decision 0137).

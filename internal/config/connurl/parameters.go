@@ -47,6 +47,7 @@ var adviceByParameter = map[string]string{
 var validValues = map[string][]string{
 	"sslmode":         {"disable", "allow", "prefer", "require", "verify-ca", "verify-full"},
 	"channel_binding": {"disable", "prefer", "require"},
+	"sslnegotiation":  {"postgres", "direct"},
 }
 
 // parameterByEnvVariable maps the libpq environment variables that say how to log in to their URL parameters. Some variables are listed

@@ -6,6 +6,7 @@ import (
 	"os/user"
 	"path/filepath"
 	"strconv"
+	"strings"
 )
 
 // groupAndOthers are the permissions that libpq forbids for a key and for the password file.
@@ -38,12 +39,17 @@ func isRegularFile(path string) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
-// absolutePath makes a path absolute, so that it stays valid in a settings file that is written to another directory.
+// absolutePath makes a path absolute, so that it stays valid in a settings file that is written to another directory. filepath.Abs
+// would also remove each "..", and so name another file if a symbolic link precedes it.
 func absolutePath(path string) string {
-	if full, err := filepath.Abs(path); err == nil {
-		return full
+	if filepath.IsAbs(path) {
+		return path
 	}
-	return path
+	dir, err := os.Getwd()
+	if err != nil {
+		return path
+	}
+	return strings.TrimSuffix(dir, "/") + "/" + strings.TrimPrefix(path, "./")
 }
 
 // absolutePaths splits a list of paths at its colons, and makes each path absolute. Like OpenSSL, it skips empty entries.

@@ -103,10 +103,11 @@ func (t *TLS) findCRLs(params parameters, mayUseDefault bool) error {
 			return missingFileError("sslcrl", err)
 		}
 	}
-	if dir != "" {
-		paths = append(paths, absolutePaths(dir)...)
+	dirs := absolutePaths(dir)
+	if dir != "" && dirs == nil {
+		return errors.New("sslcrldir names no directory: correct it in the URL or in PGSSLCRLDIR")
 	}
-	t.CRLFile = tlsconf.JoinPathList(paths)
+	t.CRLFile = tlsconf.JoinPathList(append(paths, dirs...))
 	return nil
 }
 

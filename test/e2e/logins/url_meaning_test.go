@@ -44,6 +44,8 @@ type urlCase struct {
 	advice string
 	// instead is Fencepost's outcome where it gives more protection than psql.
 	instead string
+	// console is the outcome of the console's commands, where they support more than the servers' URL does.
+	console string
 }
 
 const (
@@ -85,6 +87,7 @@ var urlCases = map[string][]urlCase{
 		{query: "sslmode=require&sslrootcert=missing.crt", home: homeOtherCA, psql: overTLS13, advice: "missing.crt"},
 		{env: "PGSSLROOTCERT=missing.crt", psql: overTLS13, advice: "PGSSLROOTCERT"},
 		{query: "sslmode=require&sslrootcert=hashed", psql: notConnected},
+		{query: "sslmode=require&sslrootcert=link/../ca.crt", psql: notConnected, advice: "unknown authority"},
 		{home: homeCA, psql: overTLS13},
 		{home: homeOtherCA, psql: inPlainText, instead: overTLS13},
 		{query: "channel_binding=require", home: homeOtherCA, psql: notConnected},
@@ -111,6 +114,8 @@ var urlCases = map[string][]urlCase{
 		{query: verifiedByCA, env: "PGSSLCRLDIR=revoking", psql: notConnected, advice: "revoked"},
 		{query: verifiedByCA + "&sslcrldir=unhashed", psql: notConnected, advice: "openssl rehash"},
 		{query: verifiedByCA + "&sslcrldir=missing", psql: notConnected},
+		{query: verifiedByCA, env: "PGSSLCRLDIR=:", psql: notConnected, advice: "PGSSLCRLDIR"},
+		{query: verifiedByCA + "&sslcrldir=link/../hashed", psql: notConnected, advice: "revoked"},
 		{query: verifiedByCA + "&sslcrldir=hashed&sslcrl=revoking.crl", psql: notConnected},
 	},
 	"client certificates": {
@@ -129,8 +134,8 @@ var urlCases = map[string][]urlCase{
 		{query: "channel_binding=&user=" + AnyUser, env: "PGCHANNELBINDING=require", psql: notConnected},
 		{query: "user=" + AnyUser, env: "PGCHANNELBINDING=require", psql: notConnected},
 		{env: "PGCHANNELBINDING=", psql: notConnected},
-		{query: "channel_binding=require&sslmode=allow", psql: notConnected},
-		{env: "PGREQUIREAUTH=scram-sha-256", psql: overTLS13, advice: "channel_binding=require"},
+		{query: "channel_binding=require&sslmode=allow", psql: notConnected, console: overTLS13},
+		{env: "PGREQUIREAUTH=scram-sha-256", psql: overTLS13, advice: "channel_binding=require", console: overTLS13},
 		{env: "PGREQUIREAUTH=", psql: notConnected},
 		{query: "hostaddr=&sslcrldir=", env: "PGSSLCRLDIR=revoking", psql: overTLS13},
 		{env: "PGREQUIREPEER=nobody", psql: overTLS13},
@@ -139,7 +144,7 @@ var urlCases = map[string][]urlCase{
 		{env: "PGSERVICE=shop", home: ".pg_service.conf=services", psql: notConnected, advice: "into the URL"},
 		{env: "PGSERVICE=", psql: notConnected},
 		{env: "PGTARGETSESSIONATTRS=read-write", psql: overTLS13},
-		{env: "PGTARGETSESSIONATTRS=read-only", psql: notConnected, advice: "PGTARGETSESSIONATTRS"},
+		{env: "PGTARGETSESSIONATTRS=read-only", psql: notConnected, advice: "PGTARGETSESSIONATTRS", console: notConnected},
 	},
 	"handshake": {
 		{query: "ssl_max_protocol_version=TLSv1.2", psql: overTLS12},
@@ -150,6 +155,7 @@ var urlCases = map[string][]urlCase{
 		{env: "PGGSSENCMODE=require", psql: notConnected},
 		{env: "PGGSSENCMODE=", psql: notConnected},
 		{env: "PGSSLNEGOTIATION=direct", psql: notConnected},
+		{query: "sslmode=require&sslnegotiation=", psql: notConnected},
 		{query: "sslsni=0", psql: overTLS13},
 		{query: "host=localhost", env: "PGSSLSNI=0", psql: overTLS13, advice: "PGSSLSNI"},
 	},
@@ -161,7 +167,24 @@ var urlCases = map[string][]urlCase{
 	},
 }
 
-// With the same URL and environment, check --connect ends as psql does, and so does the file that init writes.
+// keywordCases have the end of a keyword/value string as their query. Only the commands that act as a client take such a string.
+var keywordCases = []urlCase{
+	{psql: overTLS13},
+	{query: "sslmode = 'verify-full'\tsslrootcert=c\\a.crt keepalives=1 options='-c work_mem=5MB'", psql: overTLS13},
+	{query: "sslmode=", env: "PGSSLMODE=verify-full", psql: notConnected, advice: "sslmode must be one of"},
+	{query: "sslmode= user=app", psql: notConnected, advice: "sslmode must be one of"},
+	{query: "sslmod=verify-full", psql: notConnected, advice: "sslmod"},
+	{query: "sslmode='verify-full", psql: notConnected, advice: "single quotes"},
+	{query: `application_name='a\' sslmode=disable&b=+%'`, psql: overTLS13},
+	{query: "sslmode=verify-full sslrootcert=ca.crt sslcrl=revoking.crl", psql: notConnected, advice: "revoked"},
+	{query: "password=", home: ".pgpass=passwords", psql: overTLS13},
+	{query: "require_auth=md5", psql: notConnected, advice: "require_auth"},
+	{query: "sslnegotiation=direct", psql: notConnected, advice: "needs sslmode"},
+	{query: "host=SOCKETS", env: "PGSERVICE=shop PGPASSFILE=open-passwords", home: ".pg_service.conf=services", psql: inPlainText},
+}
+
+// With the same URL and environment, check --connect ends as psql does, and so do the file that init writes and the
+// console's commands.
 func TestURLMeansWhatItMeansToPsql(t *testing.T) {
 	t.Parallel()
 	l := newURLLab(t)
@@ -186,6 +209,18 @@ func TestURLMeansWhatItMeansToPsql(t *testing.T) {
 			l.compare(t, urlCase{query: "password=", home: ".pgpass=passwords", psql: overTLS13}, prefix)
 		}
 	})
+	t.Run("keyword strings", func(t *testing.T) {
+		for _, c := range keywordCases {
+			l.compareKeywords(t, c)
+		}
+	})
+	t.Run("other commands", func(t *testing.T) {
+		env, location := l.environment(t, urlCase{home: homeRevoking}), l.url(verifiedByCA)
+		for _, args := range []string{"explain -d", "top -d", "switchover main -d", "soak --for 1s"} {
+			out, _ := l.run(t, env, slices.Concat([]string{try.Get(Program())}, strings.Fields(args), []string{location})...)
+			Mentions(t, args, out, "was revoked")
+		}
+	})
 	t.Run("--server-ca keeps the CRL", func(t *testing.T) {
 		location := l.url("sslcrl=revoking.crl")
 		outcome, out := l.connect(t, l.environment(t, urlCase{}), try.Get(Program()), "check", "--connect", "--server-ca", "ca.crt", location)
@@ -205,6 +240,7 @@ func newURLLab(t *testing.T) *urlLab {
 	pgcluster.Need(t, version)
 	g := StartGroup(t, Front{Conf: map[string]string{"log_connections": "on"}})
 	g.SQL("CREATE ROLE " + certificateUser + " LOGIN PASSWORD $$" + AppPassword + "$$")
+	g.SQL("CREATE DATABASE fencepost") // The console's commands log in to it.
 	hba := filepath.Join(g.Node.DataDir, "pg_hba.conf")
 	rules := fmt.Sprintf("hostssl all %s all scram-sha-256 clientcert=verify-ca\nhost all %[1]s all reject\n", certificateUser)
 	Must(t, os.WriteFile(hba, []byte(rules+File(t, hba)), 0o600))
@@ -231,22 +267,25 @@ func (l *urlLab) writeFiles(t *testing.T, ca *testcert.Authority, shown testcert
 	revoking := File(t, ca.Revoke(tomorrow, shown))
 	passwords := "*:*:*:*:" + strings.ReplaceAll(AppPassword, ":", `\:`)
 	for name, text := range map[string]string{
-		"ca.crt":                         root,
-		"other.crt":                      string(testcert.NewCADraft("other", nil).PEM()),
-		"holder.crt":                     File(t, holder.Cert),
-		"holder.key":                     File(t, holder.Key),
-		"empty.crl":                      empty,
-		"revoking.crl":                   revoking,
-		"hashed/" + caNameHash + ".0":    root,
-		"hashed/" + caNameHash + ".r0":   empty,
-		"revoking/" + caNameHash + ".r0": revoking,
-		"unhashed/ca.crt":                root,
-		"unhashed/empty.crl":             empty,
-		"passwords":                      passwords,
-		"services":                       "[shop]\nsslmode=verify-full\n",
+		"ca.crt":                           root,
+		"other.crt":                        string(testcert.NewCADraft("other", nil).PEM()),
+		"holder.crt":                       File(t, holder.Cert),
+		"holder.key":                       File(t, holder.Key),
+		"empty.crl":                        empty,
+		"revoking.crl":                     revoking,
+		"hashed/" + caNameHash + ".0":      root,
+		"hashed/" + caNameHash + ".r0":     empty,
+		"revoking/" + caNameHash + ".r0":   revoking,
+		"unhashed/ca.crt":                  root,
+		"unhashed/empty.crl":               empty,
+		"far/ca.crt":                       string(testcert.NewCADraft("far", nil).PEM()),
+		"far/hashed/" + caNameHash + ".r0": revoking,
+		"passwords":                        passwords,
+		"services":                         "[shop]\nsslmode=verify-full\n",
 	} {
 		writeWithParents(t, filepath.Join(l.dir, name), text, 0o600)
 	}
+	Must(t, os.Symlink("far/hashed", filepath.Join(l.dir, "link")))
 	writeWithParents(t, filepath.Join(l.dir, "open.key"), File(t, holder.Key), 0o644)
 	writeWithParents(t, filepath.Join(l.dir, "open-passwords"), passwords, 0o640)
 }
@@ -282,11 +321,14 @@ var (
 	tlsVersionInLog = regexp.MustCompile(`TLSv1\.\d`)
 )
 
+// notAConsole is PostgreSQL's answer to the first command of a console's client. It shows that the login has succeeded.
+const notAConsole = `unrecognized configuration parameter "version"`
+
 // connect runs a command that logs in, and reads the outcome from the server's log. If the logins differ, it lists their outcomes.
 func (l *urlLab) connect(t *testing.T, env []string, args ...string) (outcome, output string) {
 	logged := len(l.server.Log())
 	output, err := l.run(t, env, args...)
-	if err != nil {
+	if err != nil && !strings.Contains(output, notAConsole) {
 		return notConnected, output
 	}
 	var outcomes []string
@@ -300,23 +342,42 @@ func (l *urlLab) connect(t *testing.T, env []string, args ...string) (outcome, o
 	return strings.Join(slices.Compact(outcomes), ", "), output
 }
 
-// compare runs psql, check and init for a case. Each command line begins with prefix.
+func (c urlCase) expect(t *testing.T, who, want, advice, outcome, output string) {
+	if outcome != want || !strings.Contains(output, advice) {
+		t.Errorf("?%s, variables %q, files %q: %s: got %s, want %s %q\n%s", c.query, c.env, c.home, who, outcome, want, advice, output)
+	}
+}
+
+// compareKeywords runs psql and console for one of keywordCases.
+func (l *urlLab) compareKeywords(t *testing.T, c urlCase) {
+	env := l.environment(t, c)
+	rest := strings.ReplaceAll(c.query, "SOCKETS", l.server.SocketDir)
+	text := fmt.Sprintf("host=127.0.0.1 port=%d user=%s dbname=e2e %s", l.server.Port, AppUser, rest)
+	want, output := l.connect(t, env, l.psql, "-Xwc", "", text)
+	c.expect(t, "psql", c.psql, "", want, output)
+	outcome, output := l.connect(t, env, try.Get(Program()), "console", "-d", text, "")
+	c.expect(t, "console", want, c.advice, outcome, output)
+}
+
+// compare runs psql, check, console and init for a case. Each command line begins with prefix.
 func (l *urlLab) compare(t *testing.T, c urlCase, prefix []string) {
 	env, location, program := l.environment(t, c), l.url(c.query), try.Get(Program())
 	command := func(args ...string) []string { return slices.Concat(prefix, args) }
-	expect := func(who, want, advice, outcome, output string) {
-		if outcome != want || !strings.Contains(output, advice) {
-			t.Errorf("?%s, variables %q, files %q: %s: got %s, want %s %q\n%s", c.query, c.env, c.home, who, outcome, want, advice, output)
-		}
-	}
 	want, output := l.connect(t, env, command(l.psql, "-Xwc", "", location)...)
-	expect("psql", c.psql, "", want, output)
+	c.expect(t, "psql", c.psql, "", want, output)
 	want = cmp.Or(c.instead, want)
 	if c.advice != "" {
 		want = notConnected
 	}
 	outcome, output := l.connect(t, env, command(program, "check", "--connect", location)...)
-	expect("check", want, c.advice, outcome, output)
+	c.expect(t, "check", want, c.advice, outcome, output)
+
+	outcome, output = l.connect(t, env, command(program, "console", "-d", location, "")...)
+	if c.console != "" {
+		c.expect(t, "console", c.console, "", outcome, output)
+	} else {
+		c.expect(t, "console", want, c.advice, outcome, output)
+	}
 
 	// The file is in another directory, and is checked without the case's variables and home directory.
 	file := filepath.Join(t.TempDir(), "fencepost.toml")
@@ -325,5 +386,5 @@ func (l *urlLab) compare(t *testing.T, c urlCase, prefix []string) {
 	if err == nil {
 		outcome, output = l.connect(t, nil, program, "check", "--connect", file)
 	}
-	expect("init", want, c.advice, outcome, output)
+	c.expect(t, "init", want, c.advice, outcome, output)
 }
