@@ -220,7 +220,7 @@ func TestOneServer(t *testing.T) {
 			s.end(1, only(report.Once), "has no ledger")
 		},
 		"a time limit is no stray cancel": func(s *soak) {
-			s.run(time.Minute, s.url(node.Addr())+"&statement_timeout=300")
+			s.run(time.Minute, s.url(node.Addr())+"&options=-c%20statement_timeout%3D300")
 			try.Must(s, node.ExecIn(s.Context(), s.db, "LOCK TABLE "+s.table+"; SELECT pg_sleep(1)"))
 			s.end(0, nil, "cancels were not judged", "57014 ×")
 		},

@@ -120,7 +120,7 @@ func (t *TLS) findClientCertificate(params parameters) error {
 	case errors.Is(err, fs.ErrPermission) && t.isNeeded(params): // The directory may also hide a root certificate.
 		return fmt.Errorf("cannot look for a client certificate: %w. Correct HOME or the permissions, or add sslcertmode=disable", err)
 	case err != nil:
-		return nil
+		return nil //nolint:nilerr // The default certificate is optional.
 	}
 	key := pathOrLibpqDefault(params["sslkey"], "postgresql.key")
 	info, err := os.Stat(key)
