@@ -38,8 +38,8 @@ type Config struct {
 	Advertise netip.AddrPort // where others reach it; not valid: Bind, or a private address if that is unspecified
 	// Join are members to join by, "host:port". Names are resolved at every attempt. Empty: others join this one.
 	Join []string
-	// Keys encrypt; the first one what is sent, all of them are tried on what arrives. 16, 24 or 32 bytes each. None only if
-	// Bind is a loopback address.
+	// Keys encrypt; the first one what is sent, all of them are tried on what arrives. 16, 24 or 32 bytes each. At least
+	// one is required.
 	Keys     [][]byte
 	JoinWait time.Duration // before a member that starts is ready on its own; 0: it does not wait
 	Size     int           // fleet_size; above 1 a member waits for others though Join is empty
@@ -73,8 +73,8 @@ func (c Config) Check() error {
 	if !c.Bind.IsValid() {
 		errs = append(errs, errors.New("bind: must be an address and port"))
 	}
-	if len(c.Keys) == 0 && !c.Bind.Addr().IsLoopback() {
-		errs = append(errs, errors.New("secret_key: must be set unless bind is a loopback address"))
+	if len(c.Keys) == 0 {
+		errs = append(errs, errors.New("secret_key: must be set"))
 	}
 	for _, k := range c.Keys {
 		if memberlist.ValidateKey(k) != nil {

@@ -18,7 +18,6 @@ var memberlistLogExplanations = []struct {
 }{
 	{regexp.MustCompile(`unacceptable label "[^"]`), "messages of a fleet with another name were refused"},
 	{regexp.MustCompile(`stream with unacceptable label ""`), "connections to the fleet's port sent no fleet name, as happens with a health check or a member's timeout"},
-	{regexp.MustCompile(`public address without encryption`), "the fleet listens on a public address without a secret_key"},
 	{regexp.MustCompile(`decrypt|encrypt`), "messages with another secret_key were refused"},
 	{regexp.MustCompile(`unexpected node`), "messages for an earlier process at this address arrived, as they do after a restart"},
 	{regexp.MustCompile(`conflicting address`), "a member is known under two addresses"},

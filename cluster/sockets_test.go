@@ -171,8 +171,8 @@ func TestCheck(t *testing.T) {
 	}
 	loop := good
 	loop.Bind, loop.Keys = netip.MustParseAddrPort("127.0.0.1:0"), nil
-	if err := loop.Check(); err != nil {
-		t.Error(err)
+	if loop.Check() == nil {
+		t.Error("a member on a loopback address needs no key")
 	}
 }
 

@@ -16,7 +16,7 @@ mount --bind . $lab/repo
 mount -t tmpfs tmp /tmp
 cd $lab/work
 PATH=$lab/repo/bin:$PATH
-status_page=http://127.0.0.1:6433
+status_page=http://ops:$OPS_PASSWORD@127.0.0.1:6433
 export PGHOST=127.0.0.1 PGPORT=6432 PGUSER=app PGPASSWORD=$APP_PASSWORD LC_ALL=C.UTF-8
 
 page_says() { curl -fs -H 'Accept: text/html' "$status_page/${2:-}" | grep -F "$1"; }
@@ -78,7 +78,7 @@ as_postgres pg_ctl -s -D $lab/pg1 -l $lab/pg1.log -o "-h 10.0.0.1 -p 5432 -k @pg
 # The charts get a point every ten seconds, and need several to show a curve.
 sleep 30
 eventually page_says 'All shards are healthy'
-screenshot $status_page 1240,1330 status-page.png
+screenshot "$status_page/login" 1240,1330 status-page.png
 kill $load
 wait $load || fail "$(cat soak.log soak.txt)"
 

@@ -76,13 +76,14 @@ done
 mount --bind $lab/hosts /etc/hosts
 mkdir $lab/secrets
 echo "$FLEET_KEY" >$lab/secrets/fleet-key
-echo "$APP_PASSWORD" | tee $lab/secrets/{app,ops}-password >/dev/null
+echo "$APP_PASSWORD" >$lab/secrets/app-password
+echo "$OPS_PASSWORD" >$lab/secrets/ops-password
 export PGPASSWORD=$APP_PASSWORD
 render -s templates/settings.yaml | sed -n 's/^    //p' >$lab/chart.toml
 render -s templates/settings.yaml --set kind=Deployment,drain.graceSeconds=0 | sed -n 's/^    //p' >$lab/deployment.toml
-whole() { [ "$(psql -XAt -h member-0 -U "$1" fencepost -c 'SHOW FLEET' | grep -c '|10.1.0.1.:7946|.*|alive|')" = 3 ]; }
+whole() { [ "$(PGPASSWORD=$OPS_PASSWORD psql -XAt -h member-0 -U ops fencepost -c 'SHOW FLEET' | grep -c '|10.1.0.1.:7946|.*|alive|')" = 3 ]; }
 
-fleet() { # SETTINGS ADMIN
+fleet() { # SETTINGS NAME
 	step "a fleet with $1"
 	local pids=()
 	for n in 0 1 2; do
@@ -92,7 +93,11 @@ fleet() { # SETTINGS ADMIN
 		MEMBER=member-$n POD_NAME=fencepost-$n FLEET_BIND=10.1.0.1$n:7946 ip netns exec pod$n bin/fencepost serve $lab/$n.toml 2>>$lab/log &
 		pids+=($!)
 	done
-	eventually whole "$2"
+	eventually whole
+	! psql -X -h member-0 -U app fencepost -c 'SHOW VERSION' &>/dev/null || fail "the application's user may use the console"
+	! curl -fs -o /dev/null http://member-0:6433/ || fail "the status page needs no login"
+	curl -fsS -o /dev/null http://member-0:6433/metrics
+	ip netns exec pod0 curl -fsS -o /dev/null -u "ops:$OPS_PASSWORD" http://127.0.0.1:6433/ # as through kubectl port-forward
 	for n in 0 1 2; do
 		psql -Xq -h member-$n -U app -c 'SELECT txid_current()' >/dev/null
 		bin/fencepost healthcheck http://member-$n:6433/readyz
@@ -101,7 +106,7 @@ fleet() { # SETTINGS ADMIN
 	for pid in "${pids[@]}"; do wait "$pid"; done
 }
 trap '[ $? = 0 ] || tail -30 $lab/log' EXIT
-fleet packaging/compose/fencepost.toml app
-fleet $lab/chart.toml ops
-fleet $lab/deployment.toml ops
+fleet packaging/compose/fencepost.toml compose
+fleet $lab/chart.toml chart
+fleet $lab/deployment.toml deployment
 step passed

@@ -28,6 +28,7 @@ auth_type = "trust"
 admin_users = ["ops"]
 drain_grace = "1h"
 [fleet]
+secret_key = "c2l4dGVlbiBieXRlcyBvaw=="
 name = "test"
 member = %q
 peer_id = %d

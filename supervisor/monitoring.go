@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 
+	"fencepost/internal/auth"
 	"fencepost/internal/config"
 	"fencepost/internal/tracing"
 )
@@ -18,5 +19,6 @@ func startMonitoring(s *Fencepost, cfg *config.Config) {
 		Resource: tracing.Attributes{"service.name": "fencepost", "service.version": s.version, "service.instance.id": name}})
 	if h := s.sockets.http; h != nil {
 		h.Name, h.TLS, h.Tracer = name, &s.clientTLS, s.tracer
+		h.ClientPolicy = func() *auth.ClientPolicy { return s.settings.Load().Access }
 	}
 }

@@ -141,6 +141,7 @@ unix_socket_dir = %q
 admin_http = %q
 auth_type = "trust"
 [fleet]
+secret_key = "c2l4dGVlbiBieXRlcyBvaw=="
 name = "test"
 member = "a"
 peer_id = 1

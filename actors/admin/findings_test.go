@@ -212,6 +212,7 @@ func TestPlainTextHidesStatementsFromStrangers(t *testing.T) {
 	inProcess(t, "", func(t *testing.T, p *process) {
 		busy(p, "web")
 		has(t, p.session("ops").query("SHOW EXPLANATIONS"), "update stock")
-		has(t, fetch(p, "/", ""), "is full", "!update stock")
+		_, text := askPort(WebHandler(p, true), "localhost", "/", "", "", "")
+		has(t, text, "the pool is held by clients that are idle in transaction", "Log in", "!update stock")
 	})
 }

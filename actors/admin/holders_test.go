@@ -1,10 +1,7 @@
 package admin
 
 import (
-	"context"
 	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"net/netip"
 	"strings"
 	"testing"
@@ -15,7 +12,6 @@ import (
 	"fencepost/actors/admin/orders"
 	"fencepost/actors/frontend"
 	"fencepost/actors/lane"
-	"fencepost/internal/config"
 	"fencepost/internal/querystats"
 )
 
@@ -81,41 +77,14 @@ func TestHoldersAndQueriesOfAFleet(t *testing.T) {
 	})
 }
 
-func TestWhoSeesTexts(t *testing.T) {
+func TestApplicationNamesStayText(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct {
-		loopback       bool
-		host, password string
-		sees           bool
-	}{
-		{true, "127.0.0.1:6433", "", true}, {true, "[::1]:6433", "", true}, {true, "localhost", "", true}, {false, "pooler.example", "sesame", true},
-		{true, "pooler.example", "", false}, {false, "127.0.0.1:6433", "", false},
-	} {
-		inProcess(t, "", func(t *testing.T, p *process) {
-			busy(p, "<evil>\x1b[2J")
-			if c.password != "" {
-				p.config.Fencepost.AdminHTTPPassword = config.NewSecret(c.password)
-			}
-			h := WebHandler(p, c.loopback)
-			for _, path := range []string{"/", "/events", "/holders", "/queries?by=application", "/metrics", "/debug/survey"} {
-				status := http.StatusOK
-				if path == "/debug/survey" && !c.sees {
-					status = http.StatusForbidden
-				}
-				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-				w, r := httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodGet, path, nil)
-				r.Host = c.host
-				r.Header.Set("Accept", "text/html")
-				r.SetBasicAuth("", c.password)
-				h.ServeHTTP(w, r)
-				cancel()
-				body := w.Body.String()
-				if w.Code != status || strings.Contains(body, "update stock") != c.sees || !c.sees && strings.Contains(body, "192.0.2.7") || strings.Contains(body, "<evil") {
-					t.Errorf("%+v, %s: %d %.2000s", c, path, w.Code, body)
-				}
-			}
-		})
-	}
+	inProcess(t, "", func(t *testing.T, p *process) {
+		busy(p, "<evil>\x1b[2J")
+		for _, path := range []string{"/", "/events", "/holders", "/queries?by=application", "/metrics", "/debug/survey"} {
+			has(t, fetch(p, path, "text/html"), "update stock", "!<evil")
+		}
+	})
 }
 
 func TestConsoleAndPageShowNoControls(t *testing.T) {

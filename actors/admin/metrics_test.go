@@ -17,9 +17,15 @@ import (
 // WebHandler is the handler of package web, which is above this one. Its answers are tested here, against the fakes that the console's are.
 var WebHandler func(ops ProcessControl, profiles bool) http.Handler
 
+func withLogin(r *http.Request) *http.Request {
+	r.RemoteAddr = "127.0.0.1:5000"
+	r.SetBasicAuth("grafana", "g")
+	return r
+}
+
 func get(h http.Handler, path string) (int, string) {
 	w := httptest.NewRecorder()
-	h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil))
+	h.ServeHTTP(w, withLogin(httptest.NewRequest(http.MethodGet, path, nil)))
 	return w.Code, w.Body.String()
 }
 

@@ -23,7 +23,7 @@ func fetch(p *process, path, accept string) string {
 	defer cancel()
 	w, r := httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodGet, path, nil)
 	r.Header.Set("Accept", accept)
-	WebHandler(p, false).ServeHTTP(w, r)
+	WebHandler(p, false).ServeHTTP(w, withLogin(r))
 	return w.Body.String()
 }
 

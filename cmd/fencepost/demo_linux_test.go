@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -37,6 +38,7 @@ func TestDemo(t *testing.T) {
 			case 1:
 				if !asked {
 					asked = true
+					checkDemoLogins(t, out.String())
 					again <- struct{}{}
 				}
 			case 2:
@@ -75,6 +77,23 @@ func TestDemo(t *testing.T) {
 	}
 	if after := demoFolders(t); after != before {
 		t.Errorf("folders before: %s, after: %s", before, after)
+	}
+}
+
+// checkDemoLogins tries the login that a running demo has printed, and that of its application.
+func checkDemoLogins(t *testing.T, printed string) {
+	said := regexp.MustCompile(`http://(\S+)/login\n +user (\w+), password (\w+)`).FindStringSubmatch(printed)
+	if said == nil {
+		t.Errorf("it does not say how to log in:\n%s", printed)
+		return
+	}
+	member := product.Fencepost{HTTP: said[1], Login: url.UserPassword(said[2], said[3])}
+	if _, err := member.Get(t.Context(), "/login"); err != nil {
+		t.Errorf("the printed login: %v", err)
+	}
+	member.Login = url.UserPassword("app", "demo")
+	if _, err := member.Get(t.Context(), "/login"); err == nil {
+		t.Error("the application's user may use the console")
 	}
 }
 

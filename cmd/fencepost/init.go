@@ -19,8 +19,12 @@ import (
 	"fencepost/actors/shard/statefile"
 	"fencepost/internal/config"
 	"fencepost/internal/config/connurl"
+	"fencepost/internal/tlsconf"
 	"fencepost/supervisor"
 )
+
+// defaultAdmin is the name of the console's user.
+const defaultAdmin = "ops"
 
 // answers are the choices that init writes into settings.
 type answers struct {
@@ -68,7 +72,7 @@ settings file. With --join it writes one file for all members of a fleet.`,
 	f.StringSliceVar(&a.hosts, "hosts", nil, "the primary and its standbys: host[:port],...")
 	f.StringVar(&a.user, "user", "", "PostgreSQL user of the application")
 	f.StringVar(&a.password, "password", "", "that user's password")
-	f.StringVar(&a.admin, "admin", "ops", "user of the console")
+	f.StringVar(&a.admin, "admin", defaultAdmin, "user of the console")
 	f.StringVar(&a.adminPassword, "admin-password", "", "that user's password (default: a random one)")
 	a.addURLFlags(c, "address for clients (default: 127.0.0.1; in a fleet, * or the member's)")
 	f.StringSliceVar(&a.join, "join", nil, "a fleet's DNS name, or its members: host[:7946],...")
@@ -307,6 +311,7 @@ func (a *answers) write(path string, out io.Writer) error {
 	}
 	aboutState := a.keepStateOfURL(&all[0])
 	var checked *config.Config
+	var loginURL string
 	for _, d := range all {
 		if _, err := os.Lstat(d.path); err == nil {
 			return fmt.Errorf("%s exists: remove it, or name another file", d.path)
@@ -315,6 +320,7 @@ func (a *answers) write(path string, out io.Writer) error {
 		if checked, err = config.Parse(d.path, a.text(d)); err != nil {
 			return fmt.Errorf("the settings would not work, so no file was written:\n%w", err)
 		}
+		loginURL = cmp.Or(loginURL, statusPageLoginURL(&checked.Fencepost))
 	}
 	mode, start := os.FileMode(0o600), "fencepost serve "+all[0].path
 	if a.service {
@@ -360,6 +366,18 @@ func (a *answers) write(path string, out io.Writer) error {
   %[3]s
   psql -h %[4]s -p %[5]d -U %[6]s %[7]s
   fencepost console 'SHOW SHARDS' %[2]s
-`, a.admin, all[0].path, start, strings.Replace(all[0].listen, "*", "127.0.0.1", 1), a.port, a.user, cmp.Or(a.url.Database, "postgres"))
+
+For the status page, open %[8]s on that machine.
+Log in as %[1]s, with the console's password.
+`, a.admin, all[0].path, start, strings.Replace(all[0].listen, "*", "127.0.0.1", 1), a.port, a.user, cmp.Or(a.url.Database, "postgres"), loginURL)
 	return nil
+}
+
+// statusPageLoginURL is where a browser logs in. Where clients need TLS, so does this login.
+func statusPageLoginURL(f *config.Fencepost) string {
+	scheme := "http"
+	if tlsconf.Mode(f.ClientTLSMode).Requires() {
+		scheme = "https"
+	}
+	return scheme + "://" + f.AdminHTTP + "/login"
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -87,6 +88,9 @@ var errRebootOfMember = errors.New("-R cannot replace a member of a fleet, becau
 func serve(c *cobra.Command, o options) error {
 	surviveBrokenPipes()
 	c.Root().SetErr(timeoutWriter{c.ErrOrStderr()}) // The error that ends the process is printed there.
+	if o.isURL() {
+		o.answers.adminPassword = rand.Text()
+	}
 	cfg, err := loadConfigAndSwitchUser(o)
 	if err != nil {
 		return err
@@ -145,6 +149,10 @@ func serve(c *cobra.Command, o options) error {
 		if err := detachFromTerminal(); err != nil {
 			log.Warn().Err(err).Msg("the terminal is still in use")
 		}
+	}
+	if o.isURL() {
+		removePasswordFile := announceStatusPageLogin(log, cfg, o.answers.adminPassword)
+		defer removePasswordFile()
 	}
 	logStart(log, cfg, s, inherited)
 	notifySystemd(log, daemon.SdNotifyReady)

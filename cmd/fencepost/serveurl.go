@@ -70,12 +70,18 @@ func (o *options) useDatabaseURLVariable() error {
 	return nil
 }
 
-// loadConfigFromURL returns the settings that init would write for the URL. They have no console user, because nobody would know that
-// user's password.
+// loadConfigFromURL returns the settings that init would write for the URL. They have a console user only if serve has drawn a password
+// for it.
 func (o options) loadConfigFromURL() (*config.Config, error) {
 	a := o.answers
 	if err := a.fillFromURL(o.path); err != nil {
 		return nil, err
+	}
+	if a.adminPassword != "" {
+		a.admin = defaultAdmin
+		if a.user == defaultAdmin { // The application's user must not become an admin.
+			a.admin = "fencepost"
+		}
 	}
 	d := a.loneDraft(urlPlaceholderPath)
 	var warnings []config.Problem

@@ -21,7 +21,7 @@ func TestAdviceOnLag(t *testing.T) {
 }
 
 func TestAdviceOnFleetSize(t *testing.T) {
-	const fleet = minimal + "\n[fleet]\nname = 'f'\npeer_id = 1\nbind = '127.0.0.1:7946'\njoin = ['127.0.0.1:7947']\n"
+	const fleet = minimal + "\n[fleet]\nsecret_key = 'c2l4dGVlbiBieXRlcyBvaw=='\nname = 'f'\npeer_id = 1\nbind = '127.0.0.1:7946'\njoin = ['127.0.0.1:7947']\n"
 	checkAdvice(t, fleet, "[fleet.fleet_size]")
 	checkAdvice(t, fleet+"fleet_size = 2", "[]")
 }

@@ -66,6 +66,7 @@ server_reset_query = "SET app.key = '%[1]s'"
 server_check_query = "SELECT '%[1]s'"
 trace_endpoint = "http://localhost:4318/%[1]s"
 [fleet]
+secret_key = "c2l4dGVlbiBieXRlcyBvaw=="
 name = "test"
 member = "m1"
 bind = "127.0.0.1:7946"

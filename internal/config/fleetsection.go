@@ -37,8 +37,9 @@ type Fleet struct {
 	// Members to contact in order to join the fleet, each as "host:port". A few are enough, and so is one DNS name for all.
 	// Names are resolved again about every 10 seconds. If the list is empty, the others must contact this member.
 	Join []string `key:"join" example:"fencepost.internal:7946" reload:"yes" compare:"none"`
-	// Key that encrypts the traffic between members: 16, 24 or 32 bytes in base64. It is required unless bind is a loopback
-	// address. To rotate it, list several keys in a file, one per line. The first key encrypts, and all of them decrypt.
+	// Key that encrypts the traffic between members: 16, 24 or 32 bytes in base64. It is required. Make one with
+	// openssl rand -base64 32. To rotate it, list several keys in a file, one per line. The first key encrypts, and all of
+	// them decrypt.
 	SecretKey Secret `key:"secret_key" example:"file:/etc/fencepost/fleet.key" reload:"yes" compare:"none"`
 	// How long a starting member delays writes while it waits for the others, which may know of a failover that it missed. After
 	// that it relies on its own checks. It waits up to 5 seconds longer while the servers show that other members are running.
@@ -81,7 +82,7 @@ type CancelPeer struct {
 	TLSCRLFile string `key:"server_tls_crl_file" default:"" reload:"yes" compare:"none"`
 }
 
-// EncryptionKeys returns the decoded keys of secret_key, or nil if there are none. The first key is the one that encrypts.
+// EncryptionKeys returns the decoded keys of secret_key. The first key is the one that encrypts.
 func (f *Fleet) EncryptionKeys() [][]byte {
 	keys, _ := parseFleetKeys(f.SecretKey.Reveal())
 	return keys
@@ -184,8 +185,8 @@ func (r *reader) validateFleet(c *Config) {
 	if f.Member != "" && labelRule(f.Member, 128) != "" {
 		r.problem(labelRule(f.Member, 128), f.Member, "fleet", "member")
 	}
-	bind := r.parseFleetAddr(f.Bind, "bind")
-	r.parseFleetAddr(f.Advertise, "advertise")
+	r.checkFleetAddr(f.Bind, "bind")
+	r.checkFleetAddr(f.Advertise, "advertise")
 	for _, addr := range f.Join {
 		switch {
 		case isHostPort(addr):
@@ -196,12 +197,12 @@ func (r *reader) validateFleet(c *Config) {
 		}
 	}
 	keys, rule := parseFleetKeys(f.SecretKey.Reveal())
-	needsKey := r.sound("fleet", "bind") && !bind.Addr().IsLoopback()
 	switch {
 	case rule != "" && r.sound("fleet", "secret_key"):
 		r.problem(rule, nil, "fleet", "secret_key")
-	case len(keys) == 0 && needsKey && r.sound("fleet", "secret_key"):
-		r.problem("must be set unless bind is a loopback address: it encrypts the traffic between members", nil, "fleet", "secret_key")
+	case len(keys) == 0 && r.sound("fleet", "secret_key"):
+		r.problem("must be set, or any local user could act as a member. Make a key with openssl rand -base64 32, and give it to all members",
+			nil, "fleet", "secret_key")
 	}
 	own := &c.Fencepost.PeerID
 	switch {
@@ -213,17 +214,15 @@ func (r *reader) validateFleet(c *Config) {
 	}
 }
 
-// parseFleetAddr parses the "ip:port" value of a key in [fleet], and records a problem if the value is malformed. The result is not valid
-// if addr is empty or cannot be parsed.
-func (r *reader) parseFleetAddr(addr, key string) netip.AddrPort {
+// checkFleetAddr records a problem if the value of a key in [fleet] is neither empty nor "ip:port".
+func (r *reader) checkFleetAddr(addr, key string) {
 	if addr == "" {
-		return netip.AddrPort{}
+		return
 	}
 	a, err := netip.ParseAddrPort(addr)
 	if (err != nil || a.Port() == 0) && r.sound("fleet", key) {
 		r.problem(`must be "ip:port", such as "10.0.0.9:7946"`, addr, "fleet", key)
 	}
-	return a
 }
 
 // diffFleetSections calls note for each setting that differs between two [fleet] sections, with the key and whether a reload can apply the

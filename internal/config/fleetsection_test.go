@@ -47,7 +47,7 @@ func TestFleetWarnings(t *testing.T) {
 		{"", "state_file = ''", true}, {"", "", false}, {"", "state_file = 'a.state'", false},
 		{"fleet_size = 3", "state_file = ''", false}, {"join = ['10.0.0.2:7946']", "state_file = ''", false},
 	} {
-		cfg, err := Parse("fencepost.toml", []byte(strings.Replace(fleetRest, "[databases", c.shard+"\n[databases", 1)+"\n[fleet]\nname = 'f'\nmember = 'm'\npeer_id = 1\nbind = '127.0.0.1:7946'\n"+c.fleet))
+		cfg, err := Parse("fencepost.toml", []byte(strings.Replace(fleetRest, "[databases", c.shard+"\n[databases", 1)+"\n[fleet]\nsecret_key = '"+fleetKey+"'\nname = 'f'\nmember = 'm'\npeer_id = 1\nbind = '127.0.0.1:7946'\n"+c.fleet))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -60,13 +60,15 @@ func TestFleetWarnings(t *testing.T) {
 func TestFleetProblems(t *testing.T) {
 	for text, want := range map[string]string{
 		"[fleet]\n": "secret_key: must be set",
-		"[fleet]\nname = \"x\"\npeer_id = 1\nbind = \"0.0.0.0:7946\"\n":                             "secret_key: must be set unless bind is a loopback address",
-		"[fleet]\nname = \"x\"\npeer_id = 1\nbind = \"host:7946\"\n":                                "fleet.bind = \"host:7946\": must be \"ip:port\"",
-		"[fleet]\nname = \"x\"\npeer_id = 1\nbind = \"127.0.0.1:7946\"\nsecret_key = \"short\"\n":   "secret_key: must be 16, 24 or 32 bytes in base64",
-		"[fleet]\nname = \"x y\"\npeer_id = 1\nbind = \"127.0.0.1:7946\"\n":                         "fleet.name",
-		"[fencepost]\npeer_id = 2\n[fleet]\nname = \"x\"\npeer_id = 1\nbind = \"127.0.0.1:7946\"\n": "must be the peer_id of [fencepost], 2",
-		"[fleet]\nname = \"x\"\npeer_id = 1\nbind = \"127.0.0.1:7946\"\njoin = [\"a\"]\n":           "fleet.join = \"a\": must be addresses",
-		"[fleet]\nname = \"x\"\npeer_id = 16384\nbind = \"127.0.0.1:7946\"\n":                       "from 1 to 16383",
+		"[fleet]\nname = \"x\"\npeer_id = 1\nbind = \"0.0.0.0:7946\"\n":                               "secret_key: must be set",
+		"[fleet]\nname = \"x\"\nbind = \"127.0.0.1:7946\"\n":                                          "secret_key: must be set, or any local user could act as a member. Make a key",
+		"[fleet]\nname = \"x\"\nbind = \"[::1]:7946\"\n":                                              "secret_key: must be set",
+		"[fleet]\nname = \"x\"\npeer_id = 1\nbind = \"host:7946\"\n":                                  "fleet.bind = \"host:7946\": must be \"ip:port\"",
+		"[fleet]\nname = \"x\"\npeer_id = 1\nbind = \"127.0.0.1:7946\"\nsecret_key = \"short\"\n":     "secret_key: must be 16, 24 or 32 bytes in base64",
+		"[fleet]\nname = \"x y\"\npeer_id = 1\nbind = \"127.0.0.1:7946\"\n":                           "fleet.name",
+		"[fencepost]\npeer_id = 2\n[fleet]\nname = \"x\"\npeer_id = 1\nbind = \"127.0.0.1:7946\"\n":   "must be the peer_id of [fencepost], 2",
+		"[fleet]\nname = \"x\"\npeer_id = 1\nbind = \"127.0.0.1:7946\"\njoin = [\"a\"]\n":             "fleet.join = \"a\": must be addresses",
+		"[fleet]\nname = \"x\"\npeer_id = 16384\nbind = \"127.0.0.1:7946\"\n":                         "from 1 to 16383",
 		"[peers.2]\naddr = \"a:1\"\n":                                                                 "peer_id: must be set when [peers] is used",
 		"[fencepost]\npeer_id = 2\n[peers.2]\naddr = \"a:1\"\n":                                       "must be another process",
 		"[fencepost]\npeer_id = 2\n[peers.x]\naddr = \"a:1\"\n":                                       "must be named by the peer_id",
@@ -94,7 +96,7 @@ func TestFleetReload(t *testing.T) {
 		}
 		return c
 	}
-	const base = "[fleet]\nname = \"x\"\npeer_id = 1\nbind = \"127.0.0.1:7946\"\n"
+	const base = "[fleet]\nsecret_key = 'AAAAAAAAAAAAAAAAAAAAAA=='\nname = \"x\"\npeer_id = 1\nbind = \"127.0.0.1:7946\"\n"
 	one, two, none := load(base), load("[fleet]\nname = \"y\"\npeer_id = 1\nbind = \"127.0.0.1:7946\"\nfleet_size = 2\nsecret_key = \""+fleetKey+"\"\n"), load("")
 	applied, restart := Changes(one, two)
 	if strings.Join(applied, " ") != "fleet.fleet_size fleet.secret_key" || strings.Join(restart, " ") != "fleet.name" {
@@ -113,7 +115,7 @@ func TestFleetReload(t *testing.T) {
 
 func TestMembersShareAFile(t *testing.T) {
 	t.Parallel()
-	const file = shards + databases + "[users.app]\npassword = 'p'\n[fleet]\nname = 'f'\nmember = 'env:POD'\npeer_id = 'ordinal'\nbind = 'env:BIND'\n"
+	const file = shards + databases + "[users.app]\npassword = 'p'\n[fleet]\nsecret_key = '" + fleetKey + "'\nname = 'f'\nmember = 'env:POD'\npeer_id = 'ordinal'\nbind = 'env:BIND'\n"
 	for pod, want := range map[string]int{"a-7-0": 1, "a-12": 13, "a-16383": 0, "a-": 0, "": 0} { // 0: refused
 		c, err := parse("f", []byte(file), testSecrets{vars: map[string]string{"POD": pod, "BIND": "127.0.0.1:1"}})
 		if (err != nil) != (want == 0) || err == nil && (c.Fencepost.PeerID != want || c.Fleet.Bind != "127.0.0.1:1") {
@@ -125,7 +127,7 @@ func TestMembersShareAFile(t *testing.T) {
 func TestOwnValuesFromTheEnvironment(t *testing.T) {
 	t.Parallel()
 	const file = "[fencepost]\nlisten_port = 'env:PORT'\nlogin_notify_message = 'env:PORT'\n" + shards + databases +
-		"[users.app]\npassword = 'p'\n[fleet]\nname = 'f'\nbind = '127.0.0.1:1'\njoin = 'env:JOIN'\n"
+		"[users.app]\npassword = 'p'\n[fleet]\nsecret_key = '" + fleetKey + "'\nname = 'f'\nbind = '127.0.0.1:1'\njoin = 'env:JOIN'\n"
 	load := func(port string) (*Config, error) {
 		return parse("f", []byte(file), testSecrets{vars: map[string]string{"PORT": port, "JOIN": "a:1,b:2"}})
 	}

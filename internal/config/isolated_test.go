@@ -17,6 +17,7 @@ shards.main.hosts = ["127.0.0.1:5432"]
 databases.app.shard = "main"
 users.app.password = "secret"
 [fleet]
+secret_key = "c2l4dGVlbiBieXRlcyBvaw=="
 name = "prod"
 peer_id = 1
 bind = "127.0.0.1:7946"

@@ -229,7 +229,7 @@ type Fencepost struct {
 	SCRAMIterations int `key:"scram_iterations" default:"4096" min:"1" max:"10000000" unit:"iterations" reload:"yes" compare:"none"`
 	// Users who may use every command of the console (databases fencepost and pgbouncer).
 	AdminUsers []string `key:"admin_users" default:"" reload:"yes" compare:"none"`
-	// Users who may use the console's SHOW commands.
+	// Users who may use the console's SHOW commands. Like admin_users, they can also log in to the status page.
 	StatsUsers []string `key:"stats_users" default:"" reload:"yes" compare:"none"`
 	// Address (host:port) of the HTTP server for the status page, metrics and health checks. If TLS is enabled for clients, it
 	// also accepts HTTPS, with the same certificate. "" disables the server.
@@ -238,8 +238,9 @@ type Fencepost struct {
 	StatsPeriod time.Duration `key:"stats_period" default:"1m" min:"1s" max:"8760h" reload:"yes" compare:"none"`
 
 	// Password for admin_http, accepted with any user name. /healthz, /readyz and the webhook for cluster managers
-	// (docs/managers.md) do not ask for it. If neither this nor admin_http_cert is set, anyone who can reach the address can
-	// read the pages and metrics.
+	// (docs/managers.md) do not ask for it. If neither this nor admin_http_cert is set, the users in admin_users and stats_users
+	// log in with their own passwords. /metrics then needs no login, and on a loopback address neither does a status page without
+	// statements, client addresses and errors.
 	AdminHTTPPassword Secret `group:"Monitoring" key:"admin_http_password" example:"file:/etc/fencepost/http" reload:"yes" compare:"none"`
 	// Require a client certificate on admin_http. It must be signed by a CA in client_tls_ca_file, and its common name must be
 	// in admin_users or stats_users. If admin_http_password is also set, either one is enough.

@@ -3,6 +3,7 @@ name: fencepost
 
 x-secrets: &secrets
   APP_PASSWORD: ${APP_PASSWORD:?choose a password}
+  OPS_PASSWORD: ${OPS_PASSWORD:?choose another password for the console}
   FLEET_KEY: ${FLEET_KEY:?make one with openssl rand -base64 32}
 
 x-member: &member

@@ -6,6 +6,7 @@ package demo
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -33,8 +34,10 @@ type Options struct {
 const (
 	user     = "app"
 	password = "demo"
-	poolSize = 4
-	members  = 3
+	// adminUser uses the console and the status page.
+	adminUser = "ops"
+	poolSize  = 4
+	members   = 3
 )
 
 // stage is what a running demo consists of.
@@ -45,6 +48,8 @@ type stage struct {
 	members [members]member
 	tally   *tally
 	bouncer *bouncer // nil: no comparison
+	// adminPassword is drawn for each run, because every user of the machine can reach the ports.
+	adminPassword string
 }
 
 // Run runs the demo until ctx ends, and removes everything it made.
@@ -54,7 +59,7 @@ func Run(ctx context.Context, o Options) (err error) {
 		ctx, cancel = context.WithTimeout(ctx, o.For)
 		defer cancel()
 	}
-	s := &stage{screen: &screen{out: o.Out, isTerminal: o.Terminal}, options: o, tally: newTally()}
+	s := &stage{screen: &screen{out: o.Out, isTerminal: o.Terminal}, options: o, tally: newTally(), adminPassword: rand.Text()}
 	dir, err := os.MkdirTemp("", "fencepost-demo-")
 	if err != nil {
 		return err
@@ -128,17 +133,26 @@ func (s *stage) banner(dir string) {
 	m := s.members
 	s.say(`
 The members listen on 127.0.0.1, ports %[1]d, %[8]d and %[9]d. %[2]d clients write and %[3]d read. With reads = "fresh", standbys answer them and miss no commit. `+
-		`The pool size is %[4]d. Open http://%[6]s/ in a browser, or try in another terminal:
+		`The pool size is %[4]d. Open the status page in a browser:
+
+  http://%[6]s/login
+  user %[10]s, password %[11]s
+
+Or try in another terminal:
 
   export PGHOST=127.0.0.1 PGPORT=%[1]d PGUSER=app PGPASSWORD=%[5]s
   psql app                                         # as the clients do
   psql app_read -c 'SELECT pg_is_in_recovery()'    # on a standby
-  psql fencepost -c 'SHOW FLEET' -c 'SHOW READS'   # the console; see SHOW HELP
   pgbench -i app && pgbench -c 50 -T 10 app
   curl -s http://%[6]s/metrics | grep fencepost_shard
 
+The console has a user of its own. SHOW HELP lists its commands:
+
+  export PGUSER=%[10]s PGPASSWORD=%[11]s
+  psql fencepost -c 'SHOW FLEET' -c 'SHOW READS'
+
 The members' logs: %[7]s`, m[0].port, s.options.writers(), s.options.readers(), poolSize, password, m[0].http, filepath.Join(dir, "m*.log"),
-		m[1].port, m[2].port)
+		m[1].port, m[2].port, adminUser, s.adminPassword)
 	s.say("The demo turns on resolve_commits, which is off by default. Without it, a client whose commit is interrupted by a failover " +
 		"gets SQLSTATE 08007, and must check whether it committed.")
 	if d := s.options.Failover; d > 0 {

@@ -95,6 +95,7 @@ peer_id = %d
 bind = %q
 join = [%s]
 fleet_size = %d
+secret_key = %q
 
 [shards.main]
 hosts = [%q, %q, %q]
@@ -113,7 +114,11 @@ target = "prefer-standby"
 
 [users.%s]
 password = %q
-`, m.port, m.http, user, poolSize, i+1, i+1, m.fleet, strings.Join(join, ", "), members, n[0].Addr(), n[1].Addr(), n[2].Addr(), user, password, user, password)
+
+[users.%s]
+password = %q
+`, m.port, m.http, adminUser, poolSize, i+1, i+1, m.fleet, strings.Join(join, ", "), members, product.FleetKey,
+		n[0].Addr(), n[1].Addr(), n[2].Addr(), user, password, user, password, adminUser, s.adminPassword)
 }
 
 // freePort is want if nobody listens there, else a port the system picks.

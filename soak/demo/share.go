@@ -18,7 +18,7 @@ type share struct {
 func (s *stage) newShare() *share {
 	sh := &share{}
 	for _, m := range s.members {
-		sh.consoles = append(sh.consoles, &product.Console{Addr: fmt.Sprint("127.0.0.1:", m.port), User: user, Password: password})
+		sh.consoles = append(sh.consoles, &product.Console{Addr: fmt.Sprint("127.0.0.1:", m.port), User: adminUser, Password: s.adminPassword})
 	}
 	return sh
 }

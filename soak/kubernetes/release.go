@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net"
+	"net/url"
 	"slices"
 	"time"
 
@@ -111,7 +112,7 @@ func (l *lab) seesWholeFleet(ctx context.Context, member pod) bool {
 
 // web reads a member's status page and metrics.
 func (p pod) web() *product.Fencepost {
-	return &product.Fencepost{HTTP: net.JoinHostPort(p.Status.PodIP, "6433")}
+	return &product.Fencepost{HTTP: net.JoinHostPort(p.Status.PodIP, "6433"), Login: url.UserPassword("ops", adminPassword), LoginNeedsTLS: true}
 }
 
 // openConsole reaches any member, through the Service.

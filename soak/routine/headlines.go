@@ -2,6 +2,7 @@ package routine
 
 import (
 	"context"
+	"net/url"
 	"regexp"
 	"slices"
 	"strings"
@@ -53,7 +54,8 @@ func alarmingHeadline(ctx context.Context, on machine) string {
 var tellsOfPast = regexp.MustCompile(`got an error in the last minute|has failed over to \S+$`)
 
 func httpGet(ctx context.Context, addr, path string) (string, error) {
-	return (&product.Fencepost{HTTP: addr}).Get(ctx, path)
+	member := product.Fencepost{HTTP: addr, Login: url.UserPassword(adminUser, adminPassword), LoginNeedsTLS: true}
+	return member.Get(ctx, path)
 }
 
 // alarms are the stage's problems with alerts and headlines. A crash and a failover are no routine, and should be noticed.

@@ -149,7 +149,8 @@ func (c *ruleRun) addErrorFinding(urgency Urgency, s *errorSeries) {
 	if urgency == UrgencyRecentlyOver {
 		verb = "got an error in the last minute"
 	}
-	f := c.addFinding(urgency, SectionPools, e.Shard, fmt.Sprintf("%s %s: %s", s.describeRecipients(), verb, strings.TrimSuffix(e.Message, ".")))
+	f := c.addFinding(urgency, SectionPools, e.Shard, s.describeRecipients()+" "+verb)
+	f.quoteInHeadline(": " + strings.TrimSuffix(e.Message, "."))
 	f.affectedClients = s.recentCount
 	f.affectedPools = []lane.PoolKey{s.pool}
 	f.exampleError = e

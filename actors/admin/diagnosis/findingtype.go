@@ -25,13 +25,14 @@ type Finding struct {
 	Headline string
 	// Facts are what Fencepost has seen.
 	Facts []string
-	// Statements are further facts, which contain clients' SQL or addresses. The status page shows them only to viewers who may see such
-	// data.
+	// Statements are further facts, which contain clients' SQL or addresses. They are not sent to other members.
 	Statements []string
 	// Steps are in the order in which to take them. A step that can destroy data comes after the one that saves it.
 	Steps []string
 
 	ruleName ruleName
+	// redactedHeadline replaces Headline for viewers without a login. It is empty if Headline quotes no error.
+	redactedHeadline string
 	// mergeKey identifies the same finding at several members, even if their figures differ. It defaults to the headline, so a rule must
 	// set it if the headline contains a count or a duration.
 	mergeKey string

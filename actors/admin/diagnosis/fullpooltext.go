@@ -10,7 +10,7 @@ import (
 	"fencepost/actors/frontend"
 )
 
-// This file describes a SaturatedPool in words. Only the method Statements returns text that a page may have to hide from some viewers.
+// This file describes a SaturatedPool in words. Only the method Statements returns text that must not be sent to other members.
 
 // Headline names the cause in a few words, without a full stop.
 func (c *SaturatedPool) Headline() string {

@@ -228,9 +228,14 @@ func readMemberReport(row *cluster.MemberRow) memberReport {
 	m.console = summary.Console
 	for _, t := range summary.Findings {
 		t = t.truncated()
-		m.found = append(m.found, &Finding{mergeKey: t.Kind, Shard: t.Shard, Urgency: t.Urgency, Subject: t.Subject,
+		f := &Finding{mergeKey: t.Kind, Shard: t.Shard, Urgency: t.Urgency, Subject: t.Subject,
 			Headline: t.Headline, Facts: t.Facts, Steps: t.Steps, affectedClients: t.Clients, localCause: t.LocalCause,
-			lockQueueHead: t.QueueHead, soleLockWaiter: t.SoleWaiter, consoleMember: t.ConsoleAt})
+			lockQueueHead: t.QueueHead, soleLockWaiter: t.SoleWaiter, consoleMember: t.ConsoleAt}
+		f.redactedHeadline = "There is a notice" // A summary does not say which part of a headline quotes an error.
+		if f.IsProblem() {
+			f.redactedHeadline = "There is a problem"
+		}
+		m.found = append(m.found, f)
 	}
 	return m
 }

@@ -111,6 +111,9 @@ func mergeSameFindings(alike []memberFinding, alive int) *Finding {
 		where = fmt.Sprintf("all %d members", alive)
 	}
 	f.Headline = "On " + where + ": " + thirdPersonReplacer.Replace(f.Headline)
+	if f.redactedHeadline != "" {
+		f.redactedHeadline = "On " + where + ": " + thirdPersonReplacer.Replace(f.redactedHeadline)
+	}
 	isAboutClients := f.Subject == SectionPools || f.Subject == SectionHolders
 	chosen.member.substituteNameInFinding(&f)
 	f.extendStepsToOtherMembers(chosen.member.name, isAboutClients)

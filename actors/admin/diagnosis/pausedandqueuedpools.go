@@ -177,11 +177,12 @@ func findOtherQueueCauses(c *ruleRun, p *introspect.PoolStatus) {
 		f := c.addQueueFinding(p, clientsWait+" for a server connection")
 		f.addStep("See who holds the server connections: SHOW HOLDERS, or the tab Holders of fencepost top.")
 	default:
-		f := c.addQueueFinding(p, clientsWait+" for a server connection: "+humanize.ReplaceUnprintableWithSpaces(e.Message))
+		f := c.addQueueFinding(p, clientsWait+" for a server connection")
+		f.quoteInHeadline(": " + humanize.ReplaceUnprintableWithSpaces(e.Message))
 		f.mergeKey = clientsWait + " with " + e.Code
 		f.errorMessage = e.Message
 		f.addFact("The pool has %d of %d connections open.", p.OpenConnections(), p.Spec.Size)
-		if e.Code == pgerr.CannotConnectNow && e.Detail != "" { // The detail of this error is about the servers, so anybody may see it.
+		if e.Code == pgerr.CannotConnectNow && e.Detail != "" { // The detail of this error is about the servers, so other members may get it.
 			f.addFact("Reason: %s", humanize.ReplaceUnprintableWithSpaces(e.Detail))
 		}
 		f.addStep("%s", cmp.Or(e.Advice, "Read the server's log."))

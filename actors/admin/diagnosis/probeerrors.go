@@ -77,7 +77,7 @@ func (d shardDiagnosis) addProbeFailureAsCause(f *Finding, conjunction string) b
 		return false
 	}
 	trouble, step := describeProbeFailure(h)
-	f.Headline += conjunction + trouble
+	f.quoteInHeadline(conjunction + trouble)
 	f.affectedNames = []string{string(h.Host)}
 	f.addStep("%s", step)
 	return true

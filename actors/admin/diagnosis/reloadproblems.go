@@ -31,7 +31,7 @@ func findRejectedConfigFiles(c *ruleRun) {
 	}
 	first := c.RefusedFiles[0]
 	f := c.addFinding(UrgencyDegraded, SectionPools, "", "A reload was refused")
-	f.Headline += " (" + mistakes[0] + ")"
+	f.quoteInHeadline(" (" + mistakes[0] + ")")
 	f.addFact("That was %s ago. What the files had before is still in force.", humanize.Duration(max(c.At.Sub(first.At), time.Millisecond)))
 	for _, mistake := range mistakes[1:] {
 		f.addFact("Also: %s", mistake)

@@ -50,7 +50,7 @@ func findOperatorHint(d shardDiagnosis) {
 	}
 	f.affectedNames = []string{string(h.Host)}
 	if trouble, _ := describeProbeFailure(h); trouble != "" {
-		f.Headline += ", because " + trouble
+		f.quoteInHeadline(", because " + trouble)
 		d.compareHostLoginWithFleet(f, h)
 		d.run.adviseOnSharedLimit(f, limitRefusingMonitor(h))
 	}

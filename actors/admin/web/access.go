@@ -2,94 +2,118 @@ package web
 
 import (
 	"bufio"
-	"crypto/sha256"
-	"crypto/subtle"
 	"crypto/tls"
 	"hash/maphash"
 	"net"
 	"net/http"
 	"net/netip"
-	"slices"
+	"net/url"
 	"strings"
+	"sync"
 	"time"
 
 	"fencepost/internal/guard"
-	"fencepost/internal/tlsconf"
 	"fencepost/internal/wire"
 )
 
-// guard asks for what the settings demand. Probes of health have no credentials, and learn nothing worth keeping from them.
+// guard decides which requests need a login, and marks those that have one.
 func (s *Server) guard(next http.Handler) http.Handler {
 	tries := &attempts{seed: maphash.MakeSeed()}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cache-Control", "no-store")
 		w.Header().Set("X-Content-Type-Options", "nosniff")
-		switch status := s.access(r); {
-		case r.URL.Path == "/healthz", r.URL.Path == "/readyz":
+		if s.ignoresLogin(r) {
 			next.ServeHTTP(w, r)
-		case !tries.allow(r, status == http.StatusUnauthorized):
-			w.Header().Set("Retry-After", "1")
-			plain(w, http.StatusTooManyRequests, "Too many wrong passwords came from this address.\n")
+			return
+		}
+		switch status := tries.limit(r, s.checkLogin); {
 		case status == http.StatusOK:
+			next.ServeHTTP(w, markLoggedIn(r))
+		case s.servesWithoutLogin(r): // A wrong password does no harm here, so a scraper with an old one still gets its metrics.
 			next.ServeHTTP(w, r)
-		case status == http.StatusUnauthorized:
-			w.Header().Set("WWW-Authenticate", `Basic realm="Fencepost", charset="UTF-8"`)
-			plain(w, status, "Give admin_http_password, with any user name.\n")
 		default:
-			plain(w, status, "Use https://, with the password or client certificate that the settings ask for.\n")
+			s.refuse(w, status)
 		}
 	})
+}
+
+// ignoresLogin reports whether a request is a health check, which has no credentials, or for the webhook, which has its own secret.
+func (s *Server) ignoresLogin(r *http.Request) bool {
+	if r.Method == http.MethodPost && strings.HasPrefix(r.URL.Path, "/sources/") {
+		f := &s.ops.Config().Fencepost
+		return !hasOwnLogin(f) || !lacksRequiredTLS(f, r)
+	}
+	return r.URL.Path == "/healthz" || r.URL.Path == "/readyz"
+}
+
+// servesWithoutLogin reports whether a request without a login gets a redacted answer instead of a refusal.
+func (s *Server) servesWithoutLogin(r *http.Request) bool {
+	switch path := r.URL.Path; {
+	case hasOwnLogin(&s.ops.Config().Fencepost), path == "/login", strings.HasPrefix(path, "/debug/"):
+		return false
+	case path == "/metrics":
+		return true
+	}
+	return s.loopback && !hasProxyHeader(r) && namesLoopback(r.Host)
+}
+
+// namesLoopback reports whether a Host header is a loopback address or localhost. Any other name belongs to a proxy in front of this port,
+// or to a foreign web page that has pointed its DNS here.
+func namesLoopback(hostHeader string) bool {
+	host := (&url.URL{Host: hostHeader}).Hostname()
+	addr, _ := netip.ParseAddr(host) // A host name gives the zero address, which is not loopback.
+	return addr.IsLoopback() || strings.EqualFold(host, "localhost")
+}
+
+// refuse answers a request that lacks a login, and says how to log in.
+func (s *Server) refuse(w http.ResponseWriter, status int) {
+	var advice string
+	switch isOwn := hasOwnLogin(&s.ops.Config().Fencepost); {
+	case status == http.StatusTooManyRequests:
+		w.Header().Set("Retry-After", "1")
+		advice = "Too many wrong passwords came from this address."
+	case status == http.StatusUnauthorized && isOwn:
+		advice = "Give admin_http_password, with any user name."
+	case status == http.StatusUnauthorized:
+		advice = "Log in as a user of admin_users or stats_users whose password is in Fencepost's settings, or set admin_http_password."
+	case isOwn:
+		advice = "Use https://, with the password or client certificate that the settings ask for."
+	default:
+		advice = "Use https://, and log in as a user of admin_users or stats_users. If Fencepost has no TLS for clients, set admin_http_password."
+	}
+	if status == http.StatusUnauthorized {
+		w.Header().Set("WWW-Authenticate", `Basic realm="Fencepost", charset="UTF-8"`)
+	}
+	plain(w, status, advice+"\n")
 }
 
 // attempts counts wrong passwords by address, for IPv6 by network. Addresses share a fixed number of quotas, which bounds the memory.
 type attempts struct {
 	seed  maphash.Seed
 	wrong [1024]quota
+	// checking is held while a password is checked. Parallel guesses therefore cannot exceed a quota, or keep more than one CPU busy.
+	checking sync.Mutex
 }
 
-// allow reports whether a request may learn if its password is right. A spent quota refuses the right one too, or guessing would go on.
-func (a *attempts) allow(r *http.Request, wrong bool) bool {
+// limit returns the result of check, or 429 without calling it. A spent quota refuses the right password too, or guessing would go on.
+func (a *attempts) limit(r *http.Request, check func(*http.Request) int) (status int) {
 	if _, _, given := r.BasicAuth(); !given {
-		return true
+		return check(r)
 	}
 	from, _ := netip.ParseAddrPort(r.RemoteAddr) // net/http wrote it
 	addr := from.Addr().Unmap()
 	network, _ := addr.Prefix(min(addr.BitLen(), 64)) // the length fits
-	return a.wrong[maphash.Comparable(a.seed, network)%uint64(len(a.wrong))].hasRoom(wrongPerSecond, time.Second, wrong)
-}
-
-// access is the status that a request deserves under the present settings.
-func (s *Server) access(r *http.Request) int {
-	f, c := &s.ops.Config().Fencepost, connOf(r)
-	if !f.AdminHTTPCert && !f.AdminHTTPPassword.IsSet() {
-		return http.StatusOK
+	wrong := &a.wrong[maphash.Comparable(a.seed, network)%uint64(len(a.wrong))]
+	a.checking.Lock()
+	defer a.checking.Unlock()
+	if !wrong.hasRoom(wrongPerSecond, time.Second, false) {
+		return http.StatusTooManyRequests
 	}
-	secure := c != nil && c.secure != nil
-	if r.Method == http.MethodPost && strings.HasPrefix(r.URL.Path, "/sources/") && (secure || !tlsconf.Mode(f.ClientTLSMode).Requires()) {
-		return http.StatusOK // the webhook has a secret of its own in the same header
+	status = check(r)
+	if status == http.StatusUnauthorized {
+		wrong.allow(wrongPerSecond, time.Second)
 	}
-	if secure && f.AdminHTTPCert {
-		if c.config != s.TLS.Config() { // its certificate may be revoked by now: the client has to shake hands again
-			c.Close()
-			return http.StatusForbidden
-		}
-		for _, chain := range c.secure.ConnectionState().VerifiedChains {
-			if name := tlsconf.CommonName(chain[0]); slices.Contains(f.AdminUsers, name) || slices.Contains(f.StatsUsers, name) {
-				return http.StatusOK
-			}
-		}
-	}
-	if !f.AdminHTTPPassword.IsSet() || !secure && tlsconf.Mode(f.ClientTLSMode).Requires() { // no browser is to ask for a password then
-		return http.StatusForbidden
-	}
-	_, password, _ := r.BasicAuth()
-	given := sha256.Sum256([]byte(password))
-	for _, valid := range []string{f.AdminHTTPPassword.Reveal(), f.AdminHTTPPassword.Old()} {
-		if sum := sha256.Sum256([]byte(valid)); valid != "" && subtle.ConstantTimeCompare(sum[:], given[:]) == 1 {
-			return http.StatusOK
-		}
-	}
-	return http.StatusUnauthorized
+	return status
 }
 
 // eitherListener serves HTTP and HTTPS on one port, so that probes stay plain and a RELOAD can turn TLS on.

@@ -16,39 +16,40 @@ import (
 
 // collectStatus gathers the data for a page, with at most mostPools pools. If an actor does not answer within statusTimeout, its part is
 // left out, and the page says that it is missing.
-func (s *Server) collectStatus(ctx context.Context, mostPools int, showSQL bool) *page.Status {
+func (s *Server) collectStatus(ctx context.Context, mostPools int, loggedIn bool) *page.Status {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	taken := introspect.TakeSnapshot(ctx, s.ops)
 	if taken.LoopsError == "" {
 		s.Sample(taken.At, taken.Pools)
 	}
-	st := s.newEmptyStatus(showSQL)
-	st.FillFromDiagnosis(taken, diagnose(taken, showSQL))
+	st := s.newEmptyStatus()
+	st.FillFromDiagnosis(taken, diagnose(taken, loggedIn))
 	addReadsToPage(st, taken.Pools)
 	s.addPoolsToPage(st, taken.Pools, mostPools)
+	if !loggedIn {
+		st.Redact()
+	}
 	return st
 }
 
-// diagnose returns the diagnosis of a snapshot. It removes the SQL statements from the findings unless showSQL is set.
-func diagnose(s *introspect.Snapshot, showSQL bool) *diagnosis.Diagnosis {
+// diagnose returns the diagnosis of a snapshot, which is redacted for a viewer without a login.
+func diagnose(s *introspect.Snapshot, loggedIn bool) *diagnosis.Diagnosis {
 	d := diagnosis.Diagnose(s)
-	if !showSQL {
-		for _, f := range d.Findings {
-			f.Statements = nil
-		}
+	if !loggedIn {
+		d.Redact("Log in to see the details and the advice, or run fencepost explain.")
 	}
 	return d
 }
 
 // newEmptyStatus returns a page.Status that has only the fields that every page needs.
-func (s *Server) newEmptyStatus(showSQL bool) *page.Status {
-	return &page.Status{Name: s.Name, Version: s.ops.Version(), Root: "./", At: time.Now(), Texts: showSQL, InFleet: s.ops.Fleet() != nil}
+func (s *Server) newEmptyStatus() *page.Status {
+	return &page.Status{Name: s.Name, Version: s.ops.Version(), Root: "./", At: time.Now(), InFleet: s.ops.Fleet() != nil}
 }
 
 // collectHomePage gathers the data for the home page.
-func (s *Server) collectHomePage(ctx context.Context, showSQL bool) *page.Status {
-	st := s.collectStatus(ctx, livePools, showSQL)
+func (s *Server) collectHomePage(ctx context.Context, loggedIn bool) *page.Status {
+	st := s.collectStatus(ctx, livePools, loggedIn)
 	st.Stories = st.Stories[:min(len(st.Stories), liveStories)]
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
@@ -56,6 +57,9 @@ func (s *Server) collectHomePage(ctx context.Context, showSQL bool) *page.Status
 	s.addQueriesToPage(ctx, st, homePageQueries)
 	if slices.ContainsFunc(st.Pools, func(p page.Pool) bool { return p.MaxWait >= frontend.LongWaitThreshold }) {
 		s.addWaitersToPage(ctx, st)
+	}
+	if !loggedIn {
+		st.Redact() // This covers the lists that were just added.
 	}
 	return st
 }

@@ -2,10 +2,7 @@ package web
 
 import (
 	"context"
-	"net"
 	"net/http"
-	"net/netip"
-	"strings"
 	"sync"
 	"time"
 
@@ -28,23 +25,6 @@ const (
 	queryInfoMetric = "query_info"
 )
 
-// mayShowSQLAndAddresses reports whether a request that Server.guard has admitted may see SQL statements and client addresses.
-//
-// If a password or a certificate is required, the request must be authenticated. Otherwise the listener must be on a loopback address, and
-// the request's Host header must name a loopback address or localhost. Any other name belongs to a proxy in front of this port, or to a
-// foreign web page that has pointed its DNS here. A PROXY header also shows that there is a proxy.
-func (s *Server) mayShowSQLAndAddresses(r *http.Request) bool {
-	if f := &s.ops.Config().Fencepost; f.AdminHTTPCert || f.AdminHTTPPassword.IsSet() {
-		return s.access(r) == http.StatusOK // A reload may have changed the settings since Server.guard ran.
-	}
-	host := r.Host
-	if name, _, err := net.SplitHostPort(host); err == nil {
-		host = name
-	}
-	addr, _ := netip.ParseAddr(strings.Trim(host, "[]")) // A host name gives the zero address, which is not loopback.
-	return s.loopback && !hasProxyHeader(r) && (addr.IsLoopback() || strings.EqualFold(host, "localhost"))
-}
-
 // addHoldersToPage adds the holders of server connections to a page: the roots of lock chains first, and then the oldest. The parameter
 // most limits their number.
 func (s *Server) addHoldersToPage(ctx context.Context, st *page.Status, most int) {
@@ -55,12 +35,6 @@ func (s *Server) addHoldersToPage(ctx context.Context, st *page.Status, most int
 	}
 	st.Holders = all[:min(len(all), most)]
 	st.AllHolders = len(all)
-	for i := range st.Holders {
-		if h := &st.Holders[i]; !st.Texts {
-			h.Query = ""
-			h.Remote = netip.AddrPort{}
-		}
-	}
 }
 
 // addWaitersToPage adds the clients that have waited longest to the home page.
@@ -71,12 +45,6 @@ func (s *Server) addWaitersToPage(ctx context.Context, st *page.Status) {
 	}
 	st.Waiters = all[:min(len(all), homePageHolders)]
 	st.AllWaiters = total
-	if !st.Texts {
-		for i := range st.Waiters {
-			st.Waiters[i].Query = ""
-			st.Waiters[i].Remote = netip.AddrPort{}
-		}
-	}
 }
 
 // addQueriesToPage adds query shapes to a page, the heaviest first. The parameter most limits their number.
@@ -89,11 +57,6 @@ func (s *Server) addQueriesToPage(ctx context.Context, st *page.Status, most int
 	st.Queries = all[:min(len(all), most)]
 	st.AllQueries = len(all)
 	st.Tracks = s.ops.Config().Fencepost.TrackQueries
-	for i := range st.Queries {
-		if q := &st.Queries[i]; !st.Texts && q.ID != 0 {
-			q.Query = ""
-		}
-	}
 }
 
 // listPageHandler serves /holders or /queries.
@@ -111,11 +74,14 @@ func (s *Server) listPageHandler(name, title string, most int, list func(context
 		// A panic must free the page too. Otherwise it is freed before the answer is written, so that a slow reader keeps nobody out.
 		release := sync.OnceFunc(func() { <-busy })
 		defer release()
-		st := s.newEmptyStatus(s.mayShowSQLAndAddresses(r))
+		st := s.newEmptyStatus()
 		st.Headline = title
 		st.Scope = introspect.ReportScope{Fleet: st.InFleet && r.URL.Query().Has("fleet"), ByApplication: r.URL.Query().Get("by") == "application"}
 		list(ctx, st, most)
 		release()
+		if !isLoggedIn(r) {
+			st.Redact()
+		}
 		s.render(w, name, st)
 	}
 }
@@ -139,7 +105,7 @@ func queryShapeFamilies(all []querystats.ReportRow) []metrics.Family {
 		Name:   queryInfoMetric,
 		Type:   metrics.Gauge,
 		Labels: []string{"query_id", "query"},
-		Help:   "Always 1. For each query_id, the label query contains the beginning of the SQL. Only authenticated scrapes (admin_http_password or admin_http_cert) and local scrapes get this metric. A scrape is local if admin_http is a loopback address and the scraper connects to it directly, not through a proxy.",
+		Help:   "Always 1. For each query_id, the label query contains the beginning of the SQL. Only a scrape with a login gets this metric.",
 	}
 	named := map[uint64]bool{}
 	for _, r := range top {

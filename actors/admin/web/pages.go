@@ -58,13 +58,13 @@ func (s *Server) routePages(mux *http.ServeMux) {
 func (s *Server) gatherFirst(r *http.Request) *page.Status {
 	s.frames.mu.Lock()
 	defer s.frames.mu.Unlock()
-	return s.collectHomePage(r.Context(), s.mayShowSQLAndAddresses(r))
+	return s.collectHomePage(r.Context(), isLoggedIn(r))
 }
 
 func (s *Server) gather(r *http.Request, mostPools int) *page.Status {
 	s.frames.mu.Lock()
 	defer s.frames.mu.Unlock()
-	return s.collectStatus(r.Context(), mostPools, false)
+	return s.collectStatus(r.Context(), mostPools, isLoggedIn(r))
 }
 
 func (s *Server) render(w http.ResponseWriter, name string, st *page.Status) {
@@ -105,8 +105,8 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "text/event-stream")
 	w.Header().Set("X-Accel-Buffering", "no") // for nginx
 	control := http.NewResponseController(w)
-	for s.access(r) == http.StatusOK {
-		event, next, err := s.frame(s.mayShowSQLAndAddresses(r))
+	for s.keepsAccess(r) {
+		event, next, err := s.frame(isLoggedIn(r))
 		if err != nil {
 			return // the page itself shows the error
 		}
@@ -120,6 +120,14 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
+}
+
+// keepsAccess reports whether the present settings still give a long request the access with which it began.
+func (s *Server) keepsAccess(r *http.Request) bool {
+	if isLoggedIn(r) {
+		return s.checkLogin(r) == http.StatusOK
+	}
+	return s.servesWithoutLogin(r)
 }
 
 // frame returns the present update, and when the next one is due.

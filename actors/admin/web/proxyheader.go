@@ -66,14 +66,3 @@ func hasProxyHeader(r *http.Request) bool {
 	c := connOf(r)
 	return c != nil && c.relayed
 }
-
-// hideFromProxiedRequests makes a route answer 404 to requests whose connection began with a PROXY header.
-func hideFromProxiedRequests(route http.HandlerFunc) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		if hasProxyHeader(r) {
-			http.NotFound(w, r)
-			return
-		}
-		route(w, r)
-	}
-}

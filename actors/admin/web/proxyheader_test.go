@@ -177,26 +177,18 @@ func TestSilentBalancer(t *testing.T) {
 	})
 }
 
-// Without a password, profiles and the texts of statements are for the machine itself. A balancer on it relays others.
+// The redacted pages and passwords in clear text are for the machine itself. A balancer on it relays others.
 func TestProxyHeaderEndsTheRightsOfLoopback(t *testing.T) {
 	withBalancedServer(t, balancerListed, func(t *testing.T, b *balancedServer) {
-		showsTexts := make(chan bool, 1)
-		routes := b.server.http.Handler
-		b.server.http.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			showsTexts <- b.server.mayShowSQLAndAddresses(r)
-			routes.ServeHTTP(w, r)
-		})
+		const asset = "GET /assets/live.js HTTP/1.1\r\nHost: localhost\r\n\r\n"
 		for header, want := range map[string]int{
 			"":                                       http.StatusOK,
-			textHeader:                               http.StatusNotFound,
-			"PROXY TCP4 127.0.0.1 127.0.0.1 1 2\r\n": http.StatusNotFound,
-			"PROXY UNKNOWN\r\n":                      http.StatusNotFound,
+			textHeader:                               http.StatusForbidden,
+			"PROXY TCP4 127.0.0.1 127.0.0.1 1 2\r\n": http.StatusForbidden,
+			"PROXY UNKNOWN\r\n":                      http.StatusForbidden,
 		} {
-			if got := b.status(header + request("GET", "/debug/pprof/cmdline")); got != want {
-				t.Fatalf("%q: status %d for a profile, want %d", header, got, want)
-			}
-			if got := <-showsTexts; got != (header == "") {
-				t.Errorf("%q: statements are shown: %t", header, got)
+			if got := b.status(header + asset); got != want {
+				t.Errorf("%q: status %d, want %d", header, got, want)
 			}
 		}
 	})

@@ -22,6 +22,7 @@ import (
 
 	"fencepost/actors/admin"
 	"fencepost/actors/admin/humanize"
+	"fencepost/internal/auth"
 	"fencepost/internal/guard"
 	"fencepost/internal/loglimit"
 	"fencepost/internal/metrics"
@@ -35,6 +36,8 @@ type Server struct {
 	Name   string          // of this process, for people
 	TLS    *tlsconf.Keeper // the clients'; may be nil
 	Tracer *tracing.Tracer // for its metrics; may be nil
+	// ClientPolicy returns the present rules for clients' logins, by which the console's users log in here too.
+	ClientPolicy func() *auth.ClientPolicy
 
 	charts   charts
 	loopback bool // the address is one
@@ -48,6 +51,7 @@ type Server struct {
 	served   chan struct{} // closed when the goroutine that accepts has ended
 
 	refusedHeaders loglimit.SyncLimiter // limits the log lines about refused PROXY headers
+	refusedLogins  loglimit.SyncLimiter
 }
 
 // NewServer makes the HTTP server of a process: Listen opens its port, Serve begins to answer.
@@ -178,18 +182,19 @@ func (s *Server) Handler(loopback bool) http.Handler {
 		s.log.Warn().Err(err).Msg("metrics are not complete")
 	}))
 	mux.Handle("GET /metrics", metrics.Handler(registry, func(r *http.Request, family string) bool {
-		return family == metrics.Prefix+queryInfoMetric && !s.mayShowSQLAndAddresses(r)
+		return family == metrics.Prefix+queryInfoMetric && !isLoggedIn(r)
 	}))
 	mux.Handle("POST /sources/{shard}", &webhook{ops: s.ops, log: s.log})
 	mux.HandleFunc("GET /healthz", s.healthz)
 	mux.HandleFunc("GET /readyz", s.readyz)
+	mux.HandleFunc("GET /login", returnToHomePage)
 	s.routePages(mux)
 	if loopback {
-		mux.HandleFunc("GET /debug/pprof/", hideFromProxiedRequests(pprof.Index))
-		mux.HandleFunc("GET /debug/pprof/cmdline", hideFromProxiedRequests(pprof.Cmdline))
-		mux.HandleFunc("GET /debug/pprof/profile", hideFromProxiedRequests(pprof.Profile))
-		mux.HandleFunc("GET /debug/pprof/symbol", hideFromProxiedRequests(pprof.Symbol))
-		mux.HandleFunc("GET /debug/pprof/trace", hideFromProxiedRequests(pprof.Trace))
+		mux.HandleFunc("GET /debug/pprof/", pprof.Index)
+		mux.HandleFunc("GET /debug/pprof/cmdline", pprof.Cmdline)
+		mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
+		mux.HandleFunc("GET /debug/pprof/symbol", pprof.Symbol)
+		mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
 	}
 	return answerPanics(s.guard(mux))
 }

@@ -31,8 +31,12 @@ const statusTimeout = time.Second
 func (s *Server) servePlainTextStatus(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), statusTimeout)
 	defer cancel()
-	d := diagnose(introspect.TakeSnapshot(ctx, s.ops), s.mayShowSQLAndAddresses(r))
-	plain(w, http.StatusOK, PlainTextStatus(d, s.ops.Version()))
+	d := diagnose(introspect.TakeSnapshot(ctx, s.ops), isLoggedIn(r))
+	text := PlainTextStatus(d, s.ops.Version())
+	if !isLoggedIn(r) {
+		text += "\nStatements, client addresses and errors need a login. With curl, add -u and a user of admin_users or stats_users.\n"
+	}
+	plain(w, http.StatusOK, text)
 }
 
 // PlainTextStatus renders the home page for a client that is not a browser.

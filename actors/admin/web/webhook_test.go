@@ -39,6 +39,20 @@ func TestWebhookQuotas(t *testing.T) {
 	})
 }
 
+// Another machine is not asked for a console user's password without TLS, and that password is not checked. The metrics stay open to it.
+func TestConsolePasswordNeedsTLSOnANetwork(t *testing.T) {
+	h := NewServer(settled{config: &config.Config{}}, zerolog.Nop()).guard(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	for path, want := range map[string]int{"/": http.StatusForbidden, "/login": http.StatusForbidden, "/metrics": http.StatusOK} {
+		w, r := httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, nil)
+		r.RemoteAddr = "192.0.2.1:5000"
+		r.SetBasicAuth("ops", "right")
+		h.ServeHTTP(w, r)
+		if w.Code != want || w.Header().Get("WWW-Authenticate") != "" {
+			t.Errorf("%s: status %d, headers %v", path, w.Code, w.Header())
+		}
+	}
+}
+
 // Five wrong passwords shut their network out for a second. Other networks and the probes go on.
 func TestPasswordAttempts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

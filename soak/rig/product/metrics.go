@@ -2,6 +2,7 @@ package product
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"io"
 	"net/http"
@@ -16,14 +17,24 @@ import (
 // Metrics is one scrape: values by name and labels, as they are written.
 type Metrics map[string]float64
 
-// Get reads a page of the HTTP server on a connection of its own, which is closed then.
+// statusClient accepts any certificate, because it only reads from processes that this program has started.
+var statusClient = &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
+
+// Get reads a page of the HTTP server on a connection of its own, which is closed then. It logs in, except for the metrics and the health
+// checks.
 func (f *Fencepost) Get(ctx context.Context, path string) (_ string, err error) {
 	defer try.Catch(&err)
 	ctx, cancel := context.WithTimeout(ctx, answerLimit)
 	defer cancel()
 	req := try.Get(http.NewRequestWithContext(ctx, http.MethodGet, "http://"+f.HTTP+path, nil))
 	req.Close = true
-	resp, err := http.DefaultClient.Do(req)
+	if f.Login != nil && !slices.Contains([]string{"/metrics", "/healthz", "/readyz"}, path) {
+		req.URL.User = f.Login
+		if f.LoginNeedsTLS {
+			req.URL.Scheme = "https"
+		}
+	}
+	resp, err := statusClient.Do(req)
 	try.To(err)
 	defer resp.Body.Close()
 	b, err := io.ReadAll(resp.Body)

@@ -15,6 +15,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -59,6 +60,11 @@ type Fencepost struct {
 	Addr string // host:port for clients
 	HTTP string // admin_http, "" for none
 	File string // its settings
+
+	// Login is what Get logs in with, or nil. Lay sets it to the first of admin_users, if the settings have that user's password.
+	Login *url.Userinfo
+	// LoginNeedsTLS makes Get use HTTPS wherever it logs in. Lay sets it if clients need TLS.
+	LoginNeedsTLS bool
 
 	config Config
 	proc   atomic.Pointer[program.Process] // the present run, nil before the first
@@ -108,6 +114,10 @@ func Lay(c Config) (*Fencepost, error) {
 		return nil, err
 	}
 	f := &Fencepost{Name: c.Name, Addr: addr, HTTP: http, File: filepath.Join(c.Dir, "fencepost.toml"), config: c}
+	if console := f.OpenConsole(); console.Password != "" {
+		f.Login = url.UserPassword(console.User, console.Password)
+	}
+	f.LoginNeedsTLS = c.Settings["fencepost"]["client_tls_sslmode"] == "require"
 	if c.File != "" {
 		f.File = c.File
 		return f, nil

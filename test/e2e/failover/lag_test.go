@@ -35,6 +35,7 @@ func statusPage(g *Group) string {
 	g.T.Helper()
 	request, err := http.NewRequestWithContext(g.T.Context(), http.MethodGet, "http://"+g.Pooler.HTTP+"/", nil)
 	Must(g.T, err)
+	request.URL.User = g.Pooler.Login
 	request.Header.Set("Accept", "text/html")
 	answer, err := http.DefaultClient.Do(request)
 	Must(g.T, err)

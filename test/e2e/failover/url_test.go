@@ -176,14 +176,29 @@ func TestURLKeepsItsPasswordAndAdmitsNobodyElse(t *testing.T) {
 		}
 	}
 
+	_, err = p.Get(t.Context(), "/debug/survey")
+	Mentions(t, "a survey without a login", fmt.Sprint(err), "401")
+	p.Login = appWithPassword
+	_, err = p.Get(t.Context(), "/debug/survey")
+	Mentions(t, "a survey for the application's user", fmt.Sprint(err), "401")
+
+	said := p.Lines(time.Time{}, "log in to the status page")[0]
+	Same(t, "the page's URL", said["url"], any("http://"+p.HTTP+"/login"))
+	passwordFile := said["password_file"].(string)
+	Same(t, "the mode of the password's file", try.Get(os.Stat(passwordFile)).Mode(), 0o600)
+	pagePassword := strings.TrimSpace(string(try.Get(os.ReadFile(passwordFile))))
+	p.Login = url.UserPassword(said["user"].(string), pagePassword)
+
 	shown := p.run("console", "RELOAD; SHOW CONFIG; SHOW DATABASES; SHOW USERS; SHOW SHARDS") + p.run("explain")
 	for _, page := range []string{"/", "/metrics", "/debug/survey", "/debug/pprof/cmdline"} {
 		shown += try.Get(p.Get(t.Context(), page))
 	}
 	Must(t, p.Stop())
 	Mentions(t, "the log", p.Log(), "the password is on the command line")
+	_, err = os.Stat(passwordFile)
+	Same(t, "the password's file is removed", os.IsNotExist(err), true)
 	for line := range strings.Lines(shown + p.Log()) {
-		if strings.Contains(line, "staple") { // This word of the password is the same with and without percent-encoding.
+		if strings.Contains(line, pagePassword) || strings.Contains(line, "staple") { // This word of the password is the same with and without percent-encoding.
 			t.Errorf("the password is shown: %q", line)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 func TestMemberWithoutItsFleetsNameIsNotCutOffAtOnce(t *testing.T) {
 	t.Parallel()
 	z := NewZone(t)
-	sections := fmt.Sprintf("[fleet]\nname = 'cold'\nbind = %q\njoin = ['fleet.test:7946']\nfleet_size = 3\n", FreeAddr(t))
+	sections := fmt.Sprintf("[fleet]\nsecret_key = 'c2l4dGVlbiBieXRlcyBvaw=='\nname = 'cold'\nbind = %q\njoin = ['fleet.test:7946']\nfleet_size = 3\n", FreeAddr(t))
 	p := StartPooler(t, Settings{DBName: "app", Host: FreeAddr(t), Zone: z, Sections: sections})
 	var page string
 	Await(t, "the page tells of the other members", func() bool {

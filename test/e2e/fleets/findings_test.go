@@ -237,7 +237,8 @@ func TestUnfinishedHTTPRequestDoesNotFailAShutdown(t *testing.T) {
 	c, err := net.Dial("tcp", m.HTTP)
 	Must(t, err)
 	defer c.Close()
-	_, err = io.WriteString(c, "GET /debug/pprof/profile?seconds=100 HTTP/1.1\r\nHost: localhost\r\n\r\n")
+	login := base64.StdEncoding.EncodeToString([]byte(m.Login.String()))
+	_, err = io.WriteString(c, "GET /debug/pprof/profile?seconds=100 HTTP/1.1\r\nHost: localhost\r\nAuthorization: Basic "+login+"\r\n\r\n")
 	Must(t, err)
 	Await(t, "the request runs", func() bool {
 		stacks, _ := m.Get(t.Context(), "/debug/pprof/goroutine?debug=1")

@@ -105,7 +105,7 @@ func TestFleetOfOne(t *testing.T) {
 	for _, c := range []struct{ name, section string }{
 		{"without [fleet]", ""},
 		// It has no reason to wait for fleet_join_wait, which is longer than the patience of its first client.
-		{"in a fleet of one", "[fleet]\nname = \"one\"\nmember = \"m1\"\npeer_id = 1\nbind = \"" + FreeAddr(t) + "\"\nfleet_join_wait = \"1m\"\n"},
+		{"in a fleet of one", "[fleet]\nsecret_key = 'c2l4dGVlbiBieXRlcyBvaw=='\nname = \"one\"\nmember = \"m1\"\npeer_id = 1\nbind = \"" + FreeAddr(t) + "\"\nfleet_join_wait = \"1m\"\n"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			got := allocations(t, Settings{Shard: Hosts(n), DBName: db, Sections: c.section})

@@ -30,6 +30,7 @@ dbname = %[4]q
 [users.%[2]s]
 password = "any"
 [fleet]
+secret_key = "c2l4dGVlbiBieXRlcyBvaw=="
 name = "shared"
 member = "env:MEMBER"
 bind = "env:BIND"

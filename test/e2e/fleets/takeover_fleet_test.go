@@ -21,7 +21,7 @@ func TestTakeoverOfAMemberSaysWhy(t *testing.T) {
 	n := Server(t, "18")
 	l := &Lab{T: t, Node: n, DB: "postgres", Pooler: StartPooler(t, Settings{Host: n.Addr(), DBName: "postgres",
 		Lines:    []string{fmt.Sprintf("unix_socket_dir = %q", sockets)},
-		Sections: fmt.Sprintf("[fleet]\nname = \"one\"\nmember = \"m1\"\npeer_id = 1\nbind = %q\n", FreeAddr(t))})}
+		Sections: fmt.Sprintf("[fleet]\nsecret_key = 'c2l4dGVlbiBieXRlcyBvaw=='\nname = \"one\"\nmember = \"m1\"\npeer_id = 1\nbind = %q\n", FreeAddr(t))})}
 	file := sockets + "/successor.toml"
 	l.Pooler.Edit(t, func(text string) string {
 		Must(t, os.WriteFile(file, []byte(text), 0o600))

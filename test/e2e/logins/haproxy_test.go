@@ -93,7 +93,7 @@ func startHAProxied(t *testing.T) *haproxied {
 	for i, bind := range binds {
 		web := FreeAddr(t)
 		own := moved(t, blockOf(t, "toml"), `listen_addr = "10.0.0.9"`, "", "10.0.0.9:6433", web, "10.0.1.0/28", balancerAddr)
-		own += fmt.Sprintf("[fleet]\nname = \"test\"\nmember = \"m%d\"\npeer_id = %[1]d\nbind = %q\njoin = [%q, %q]\nfleet_size = 3\n", i+1, bind, binds[(i+1)%3], binds[(i+2)%3])
+		own += fmt.Sprintf("[fleet]\nsecret_key = 'c2l4dGVlbiBieXRlcyBvaw=='\nname = \"test\"\nmember = \"m%d\"\npeer_id = %[1]d\nbind = %q\njoin = [%q, %q]\nfleet_size = 3\n", i+1, bind, binds[(i+1)%3], binds[(i+2)%3])
 		m := StartPooler(t, Settings{Host: n.Addr(), DBName: db, Lines: lines[:len(lines)-1], Sections: own}) // with log_pooler_errors
 		h.members = append(h.members, m)
 		_, port, _ := net.SplitHostPort(web)

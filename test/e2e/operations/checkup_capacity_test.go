@@ -24,7 +24,7 @@ func TestCheckComparesPoolsWithMaxConnections(t *testing.T) {
 		"max_db_connections":     {second + "[fencepost]\nmax_db_connections = 5", ""},
 		"max_user_connections":   {second + "[fencepost]\nmax_user_connections = 5", ""},
 		"max_server_connections": {second + "[fencepost]\nmax_server_connections = 5", ""},
-		"a fleet": {"[fencepost]\ndefault_pool_size = 5\n[fleet]\nname = 'f'\npeer_id = 1\nbind = '127.0.0.1:7946'\njoin = ['127.0.0.1:7947']\nfleet_size = 1000",
+		"a fleet": {"[fencepost]\ndefault_pool_size = 5\n[fleet]\nsecret_key = 'c2l4dGVlbiBieXRlcyBvaw=='\nname = 'f'\npeer_id = 1\nbind = '127.0.0.1:7946'\njoin = ['127.0.0.1:7947']\nfleet_size = 1000",
 			"each of 1000 members may open 5 pooled"},
 	} {
 		all := product.Settings{
@@ -60,7 +60,7 @@ func TestCheckProposesTheFleetsLimit(t *testing.T) {
 	} {
 		f, err := product.Lay(product.Config{Dir: t.TempDir(), Settings: product.Settings{
 			"fencepost": {"default_pool_size": 50000, "max_client_conn": 1000000},
-			"fleet":     {"name": "f", "bind": "127.0.0.1:7946", "join": []string{"127.0.0.1:7947"}, "fleet_size": 3, "fleet_max_server_connections": limit},
+			"fleet":     {"name": "f", "secret_key": product.FleetKey, "bind": "127.0.0.1:7946", "join": []string{"127.0.0.1:7947"}, "fleet_size": 3, "fleet_max_server_connections": limit},
 			"shards":    {"main": product.Section{"hosts": []string{l.Node.Addr()}}},
 			"databases": {l.DB: product.Section{"shard": "main"}},
 			"users":     {AppUser: product.Section{"password": AppPassword}},

@@ -26,6 +26,7 @@ func statusPage(p *Pooler, t testing.TB) string {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+p.HTTP+"/", nil)
 	Must(t, err)
+	r.URL.User = p.Login
 	r.Header.Set("Accept", "text/html")
 	answer, err := http.DefaultClient.Do(r)
 	Must(t, err)

@@ -206,7 +206,7 @@ func rootIsPrepared(t *testing.T, n *pgcluster.Node) {
 func newLockFleet(t *testing.T, n *pgcluster.Node) (*lockLab, *Lab) {
 	binds := []string{FreeAddr(t), FreeAddr(t)}
 	section := func(i int) string {
-		return fmt.Sprintf("[fleet]\nname = \"test\"\nmember = \"m%d\"\npeer_id = %[1]d\nbind = %q\njoin = [%q]\nfleet_join_wait = \"100ms\"\n", i+1, binds[i], binds[0])
+		return fmt.Sprintf("[fleet]\nsecret_key = 'c2l4dGVlbiBieXRlcyBvaw=='\nname = \"test\"\nmember = \"m%d\"\npeer_id = %[1]d\nbind = %q\njoin = [%q]\nfleet_join_wait = \"100ms\"\n", i+1, binds[i], binds[0])
 	}
 	l := newLockLab(t, n, Settings{Sections: section(0)})
 	other := &Lab{T: t, Node: n, DB: l.DB, Pooler: StartPooler(t, Settings{Host: n.Addr(), DBName: l.DB, Sections: section(1)})}

@@ -88,7 +88,7 @@ func differences(t *testing.T, m *fleet.Member, step func(string) pageFigures) (
 func TestMonitoringPage(t *testing.T) {
 	l, ctx := StartFleet(t, fleet.Config{Standbys: 2, Lines: []string{`failover_max_reconnect = "2m"`}}), t.Context()
 	m, a, b, c := l.Members[0], l.Servers[0], l.Servers[1], l.Servers[2]
-	step := browse(t, "http://"+m.HTTP+"/")
+	step := browse(t, "http://"+m.Login.String()+"@"+m.HTTP+"/login")
 	agrees := func() {
 		Await(t, "the page has the console's figures", func() bool {
 			n, differ := differences(t, m, step)
@@ -149,6 +149,7 @@ func TestMonitoringCost(t *testing.T) {
 		before := used()
 		for range watchers {
 			request, _ := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.HTTP+"/events", nil)
+			request.URL.User = p.Login
 			r, err := http.DefaultClient.Do(request)
 			Must(t, err)
 			go func() { // ends with ctx

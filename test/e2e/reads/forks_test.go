@@ -46,7 +46,7 @@ func (g *readers) onlyPrimaryAnswers(t *testing.T) {
 // asMember returns the group's settings for one member of a fleet.
 func (g *readers) asMember(i int, binds []string) Settings {
 	s := g.Settings
-	s.Sections += fmt.Sprintf("[fleet]\nname = \"test\"\nmember = \"m%d\"\npeer_id = %[1]d\nbind = %q\njoin = [%q]\nfleet_join_wait = \"100ms\"\n",
+	s.Sections += fmt.Sprintf("[fleet]\nsecret_key = 'c2l4dGVlbiBieXRlcyBvaw=='\nname = \"test\"\nmember = \"m%d\"\npeer_id = %[1]d\nbind = %q\njoin = [%q]\nfleet_join_wait = \"100ms\"\n",
 		i+1, binds[i], binds[0])
 	return s
 }

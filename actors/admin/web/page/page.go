@@ -72,9 +72,10 @@ type Status struct {
 	Reads             []show.Row // SHOW READS
 	AllReads          int        // the total; Reads may be truncated
 
-	// Texts says that SQL and client addresses may be shown. InFleet says that this process is in a fleet. Tracks is the setting
-	// track_queries.
-	Texts, InFleet, Tracks bool
+	// IsRedacted is set by Redact. The page then offers a login.
+	IsRedacted bool
+	// InFleet says that this process is in a fleet. Tracks is the setting track_queries.
+	InFleet, Tracks        bool
 	Scope                  introspect.ReportScope // applies to Holders and Queries
 	Holders                []introspect.ConnectionHolder
 	Queries                []querystats.ReportRow
