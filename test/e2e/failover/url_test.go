@@ -2,6 +2,7 @@ package failover
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net"
 	"net/url"
@@ -182,12 +183,20 @@ func TestURLKeepsItsPasswordAndAdmitsNobodyElse(t *testing.T) {
 	_, err = p.Get(t.Context(), "/debug/survey")
 	Mentions(t, "a survey for the application's user", fmt.Sprint(err), "401")
 
-	said := p.Lines(time.Time{}, "log in to the status page")[0]
-	Same(t, "the page's URL", said["url"], any("http://"+p.HTTP+"/login"))
-	passwordFile := said["password_file"].(string)
-	Same(t, "the mode of the password's file", try.Get(os.Stat(passwordFile)).Mode(), 0o600)
-	pagePassword := strings.TrimSpace(string(try.Get(os.ReadFile(passwordFile))))
-	p.Login = url.UserPassword(said["user"].(string), pagePassword)
+	var said struct {
+		URL          string `json:"url"`
+		User         string `json:"user"`
+		PasswordFile string `json:"password_file"`
+	}
+	lines := p.Lines(time.Time{}, "log in to the status page")
+	if len(lines) != 1 {
+		t.Fatalf("the log says %d times how to log in", len(lines))
+	}
+	Must(t, json.Unmarshal([]byte(lines[0].Text), &said))
+	Same(t, "the page's URL", said.URL, "http://"+p.HTTP+"/login")
+	Same(t, "the mode of the password's file", try.Get(os.Stat(said.PasswordFile)).Mode(), 0o600)
+	pagePassword := strings.TrimSpace(string(try.Get(os.ReadFile(said.PasswordFile))))
+	p.Login = url.UserPassword(said.User, pagePassword)
 
 	shown := p.run("console", "RELOAD; SHOW CONFIG; SHOW DATABASES; SHOW USERS; SHOW SHARDS") + p.run("explain")
 	for _, page := range []string{"/", "/metrics", "/debug/survey", "/debug/pprof/cmdline"} {
@@ -195,7 +204,7 @@ func TestURLKeepsItsPasswordAndAdmitsNobodyElse(t *testing.T) {
 	}
 	Must(t, p.Stop())
 	Mentions(t, "the log", p.Log(), "the password is on the command line")
-	_, err = os.Stat(passwordFile)
+	_, err = os.Stat(said.PasswordFile)
 	Same(t, "the password's file is removed", os.IsNotExist(err), true)
 	for line := range strings.Lines(shown + p.Log()) {
 		if strings.Contains(line, pagePassword) || strings.Contains(line, "staple") { // This word of the password is the same with and without percent-encoding.

@@ -58,5 +58,6 @@ func TestUpgradeOfAFleetWithoutAKey(t *testing.T) {
 	members[1].Tolerate("secret_key")
 	members[1].Edit(t, func(text string) string { return strings.Replace(text, key, "", 1) })
 	_, err := members[1].Console(t.Context(), "RELOAD")
-	Mentions(t, "a reload without the key", fmt.Sprint(err), "secret_key: must be set")
+	Mentions(t, "a reload without the key", fmt.Sprint(err), "RELOAD failed")
+	Await(t, "the log names the key", func() bool { return strings.Contains(members[1].Log(), "secret_key: must be set") })
 }

@@ -102,7 +102,7 @@ host all all all scram-sha-256
 	}
 	Same(t, "a user of LDAP", statusOfLogin(t, "http://"+p.HTTP+"/login", "listed", "right"), http.StatusUnauthorized)
 	Same(t, "connections to the LDAP server", binds.Load(), 0)
-	Mentions(t, "the log", p.Log(), "http login refused")
+	Await(t, "a refusal is logged", func() bool { return strings.Contains(p.Log(), "http login refused") })
 
 	// A balancer hides the address to which the rules apply.
 	p.Edit(t, func(text string) string {
