@@ -115,7 +115,7 @@ func start(t testing.TB, system *actor.ActorSystem, cfg Config) *proxy {
 	if cfg.Version == "" {
 		cfg.Version = "v1"
 	}
-	if err := cfg.Check(); err != nil {
+	if err := cfg.Check(); err != nil && len(cfg.Keys) > 0 { // A member without a key stands for a process of version 0.7.
 		t.Fatal(err)
 	}
 	p.cfg = cfg.withDefaults()

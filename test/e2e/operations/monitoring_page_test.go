@@ -10,6 +10,7 @@ import (
 	"maps"
 	"math"
 	"net/http"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -29,10 +30,11 @@ import (
 type pageFigures = map[string][]product.Row
 
 // browse opens a page in Chromium, and returns a function that runs a step of testdata/browser.cjs.
-func browse(t *testing.T, url string) func(step string) pageFigures {
+func browse(t *testing.T, address string, login *url.Userinfo) func(step string) pageFigures {
 	chromium, err := exec.LookPath("chromium")
 	Must(t, err)
-	cmd := exec.Command("node", "testdata/browser.cjs", url, "../../out/screenshots")
+	password, _ := login.Password()
+	cmd := exec.Command("node", "testdata/browser.cjs", address, "../../out/screenshots", login.Username(), password)
 	cmd.Env, cmd.Stderr = append(os.Environ(), "CHROMIUM="+chromium), os.Stderr
 	in, _ := cmd.StdinPipe()
 	out, _ := cmd.StdoutPipe()
@@ -88,7 +90,7 @@ func differences(t *testing.T, m *fleet.Member, step func(string) pageFigures) (
 func TestMonitoringPage(t *testing.T) {
 	l, ctx := StartFleet(t, fleet.Config{Standbys: 2, Lines: []string{`failover_max_reconnect = "2m"`}}), t.Context()
 	m, a, b, c := l.Members[0], l.Servers[0], l.Servers[1], l.Servers[2]
-	step := browse(t, "http://"+m.Login.String()+"@"+m.HTTP+"/login")
+	step := browse(t, "http://"+m.HTTP+"/", m.Login)
 	agrees := func() {
 		Await(t, "the page has the console's figures", func() bool {
 			n, differ := differences(t, m, step)
@@ -98,6 +100,8 @@ func TestMonitoringPage(t *testing.T) {
 	}
 	load := WriteAll(t, l, 3, a)
 	step("live in the last")
+	step("shoot anonymous")
+	step("login")
 	step("shoot healthy")
 	step("keys")
 	Must(t, a.Kill())

@@ -1,12 +1,13 @@
-// Drives Chromium for TestMonitoringPage: node browser.cjs URL FOLDER. It reads a step from each line and answers with a line of JSON.
+// Drives Chromium for TestMonitoringPage: node browser.cjs URL FOLDER USER PASSWORD. It reads a step from each line and answers with a
+// line of JSON.
 const { chromium } = require("playwright-core");
 const assert = require("assert");
-const [url, folder] = process.argv.slice(2);
+const [url, folder, username, password] = process.argv.slice(2);
 
 (async () => {
   const browser = await chromium.launch({ executablePath: process.env.CHROMIUM });
   const viewport = { width: 1240, height: 800 };
-  const page = await browser.newPage({ viewport }), still = await browser.newPage({ viewport, javaScriptEnabled: false });
+  const page = await browser.newPage({ viewport, httpCredentials: { username, password } }), still = await browser.newPage({ viewport, javaScriptEnabled: false });
   const problems = [];
   page.on("console", (m) => problems.push("console: " + m.text()));
   page.on("pageerror", (e) => problems.push("error: " + e));
@@ -15,6 +16,13 @@ const [url, folder] = process.argv.slice(2);
 
   const steps = {
     live: (text) => page.getByText(text).filter({ visible: true }).first().waitFor(),
+    // The page stays logged in over its updates, although only /login asks for the password.
+    async login() {
+      await page.getByRole("link", { name: "Log in", exact: true }).click();
+      await page.getByRole("link", { name: "Log in", exact: true }).waitFor({ state: "detached" });
+      await page.getByText(await page.textContent(".headline p")).waitFor({ state: "detached" });
+      assert.equal(await page.getByRole("link", { name: "log in" }).count(), 0);
+    },
     // Screenshots, and axe's rules for contrast, headings, names and roles.
     async shoot(name) {
       await page.evaluate(require("axe-core").source);
