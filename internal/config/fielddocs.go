@@ -139,7 +139,7 @@ var fieldDocs = map[string]string{
 	"fencepost.server_reset_query":            "SQL that cleans up a server connection after a client in session mode disconnects. \"\" runs nothing.",
 	"fencepost.server_reset_query_always":     "Also run server_reset_query after each transaction in transaction and statement mode. Clients still keep their settings, because Fencepost restores them.",
 	"fencepost.server_round_robin":            "Reuse the server connection that has been idle longest. This spreads the load if one address leads to several servers. By default Fencepost reuses the most recently used connection, so that surplus ones can time out.",
-	"fencepost.server_tls_ca_file":            "PEM file with the CAs that sign the servers' certificates. It must have the root CA.",
+	"fencepost.server_tls_ca_file":            "PEM file with the CAs that sign the servers' certificates. It must have the root CA. It may also be a directory that \"openssl rehash\" has prepared, or a list of absolute paths with colons between them. The same holds for server_tls_crl_file.",
 	"fencepost.server_tls_cert_file":          "PEM file with the client certificate that Fencepost presents to servers that ask for one.",
 	"fencepost.server_tls_ciphers":            "Like client_tls_ciphers, for connections to servers.",
 	"fencepost.server_tls_crl_file":           "Like client_tls_crl_file, for the servers' certificates. It is used whenever they are verified.",
