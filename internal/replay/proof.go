@@ -1,8 +1,8 @@
 package replay
 
 import (
+	"bytes"
 	_ "embed" // the question to the catalogue
-	"encoding/binary"
 	"fmt"
 	"regexp"
 	"slices"
@@ -12,6 +12,7 @@ import (
 	"fencepost/internal/catalog"
 	"fencepost/internal/ownsql"
 	"fencepost/internal/request"
+	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
 
@@ -20,8 +21,8 @@ const Guard = "BEGIN READ ONLY"
 
 // The SQL of a Proof.
 var (
-	// ShowTrees makes the server send the tree of each statement that it parses, with views and policies expanded. The trees stay
-	// out of the server's log where the role may arrange that.
+	// ShowTrees makes the server send the tree of each statement that it parses, with views and policies expanded. The server logs
+	// the trees too, unless the role may turn that off, so the statements must have no values.
 	ShowTrees = beginProof + "SELECT pg_catalog.set_config('log_min_messages','fatal',true) WHERE pg_catalog.current_setting('is_superuser')::pg_catalog.bool;" +
 		"SET LOCAL debug_print_parse=off;SET LOCAL debug_print_plan=off;" +
 		"SET LOCAL client_min_messages=log;SET LOCAL debug_pretty_print=off;SET LOCAL debug_print_rewritten=on"
@@ -31,6 +32,9 @@ var (
 	beginProof = Guard + ";" + ownsql.SetReadCommitted + ";" + ownsql.DisableTimeouts
 )
 
+// showLexerSettings asks for the settings that decide where a string such as '\' ends.
+const showLexerSettings = "SHOW standard_conforming_strings;SHOW client_encoding;SHOW server_encoding"
+
 //go:embed catalogue.sql
 var catalogue string
 
@@ -39,9 +43,9 @@ const (
 	maxRounds    = 12    // of questions; each follows references one step further
 )
 
-// Proof finds out from a server whether statements only read. The server parses them and runs none. Then the catalogue is asked
-// about every function, operator, relation and type in their trees, and about those that these lead to. Anything unknown counts
-// against the replay.
+// Proof finds out from a server whether statements only read. The server parses them without the values of their constants, and
+// runs none. Then the catalogue is asked about every function, operator, relation and type in their trees, and about those that these
+// lead to. Anything unknown counts against the replay.
 type Proof struct {
 	// Texts are the statements, as RequestSummary.LastStatementText has them.
 	Texts [][]byte
@@ -52,6 +56,8 @@ type Proof struct {
 
 	// Trusted: the proof rests on Functions, so the first run may have had an effect after all.
 	Trusted bool
+
+	awaitsLexerSettings bool
 
 	against string
 	rounds  int
@@ -77,20 +83,54 @@ type object struct {
 // Start returns the first messages for a server at rest outside of a block.
 func (p *Proof) Start() []byte {
 	p.against, p.rounds, p.seen, p.open = "", 0, map[object]bool{}, map[class][]string{}
-	out := wire.AppendQuery(nil, ShowTrees)
+	out, ok := p.parseTexts(sqltext.LexerSettings{})
+	p.awaitsLexerSettings = !ok
+	if p.awaitsLexerSettings {
+		return wire.AppendQuery(nil, showLexerSettings)
+	}
+	return out
+}
+
+// parseTexts returns the messages that make the server show the trees. ok is false if the constants of a text cannot be replaced.
+func (p *Proof) parseTexts(settings sqltext.LexerSettings) (out []byte, ok bool) {
+	out = wire.AppendQuery(nil, ShowTrees)
 	for _, text := range p.Texts {
-		out = binary.BigEndian.AppendUint32(append(out, wire.MsgParse), uint32(5+len(text)))
-		out = append(append(out, 0), text...)
+		sql, ok := sqltext.ReplaceConstants(text, settings)
+		if !ok {
+			return nil, false
+		}
+		out = request.Parse{Text: text}.AppendWithSQL(out, sql)
 		// Bind reads a declared parameter even if the tree does not use it.
 		for oid := range request.ParameterTypes(text) {
 			p.add(dataType, fmt.Sprint(oid))
 		}
 	}
-	return wire.AppendQuery(wire.AppendSync(out), "ROLLBACK")
+	return wire.AppendQuery(wire.AppendSync(out), "ROLLBACK"), true
+}
+
+// onLexerSettings is Step for the answers to showLexerSettings.
+func (p *Proof) onLexerSettings(answers []byte) (next []byte, against string) {
+	p.awaitsLexerSettings = false
+	rows := wire.Rows(answers)
+	if len(rows) != 3 {
+		return nil, "the analysis is incomplete"
+	}
+	settings := sqltext.LexerSettings{ConformingStrings: sqltext.ConformingOff, HasServerEncoding: slices.EqualFunc(rows[1], rows[2], bytes.Equal)}
+	if slices.EqualFunc(rows[0], [][]byte{[]byte("on")}, bytes.Equal) {
+		settings.ConformingStrings = sqltext.ConformingOn
+	}
+	next, ok := p.parseTexts(settings)
+	if !ok {
+		return nil, "a statement whose constants cannot be left out of the analysis"
+	}
+	return next, ""
 }
 
 // Step takes all answers to the last messages. It returns the next messages, or an objection, or neither: the proof holds.
 func (p *Proof) Step(answers []byte) (next []byte, against string) {
+	if p.awaitsLexerSettings {
+		return p.onLexerSettings(answers)
+	}
 	ready, parsed, tree, complete := 0, 0, false, false
 	for m := range wire.Messages(answers) {
 		switch body := m.Body; m.Type {

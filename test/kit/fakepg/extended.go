@@ -37,12 +37,20 @@ func (e *Engine) step(m pgproto3.FrontendMessage) *Error {
 	return &Error{"FATAL", "08P01", fmt.Sprintf("invalid frontend message %T", m)}
 }
 
+// withConstants turns the statement of a replay.Proof back into one that matches the patterns.
+var withConstants = strings.NewReplacer(" CAST(NULL AS pg_catalog.unknown) ", "''", "NULL FROM", "'' FROM", "NULL ", "''",
+	" 0.0 ", "0", " 0 , 0 ", "1,1", " 0 ", "1")
+
 func (e *Engine) parse(m *pgproto3.Parse) *Error {
 	e.start()
 	if m.Name == "" {
 		delete(e.statements, "")
 	}
-	all, ok := e.statementsOf(m.Query)
+	sql := m.Query
+	if e.trees {
+		sql = withConstants.Replace(sql)
+	}
+	all, ok := e.statementsOf(sql)
 	switch {
 	case !ok:
 		return fail("42601", "syntax error")
