@@ -35,6 +35,8 @@ const (
 	// unknownNull has the type of a quoted string, and no input function is called for it. Unlike a plain NULL, it does not turn = or IS
 	// DISTINCT FROM into IS NULL, and it is a syntax error after the name of a type.
 	unknownNull = "CAST(NULL AS pg_catalog.unknown)"
+	// fixedString is for the places where NULL will not do. It is no valid array, row or range, so it reaches no domain's check.
+	fixedString = "'0'"
 	// maxColumnPosition is PostgreSQL's MaxTupleAttributeNumber.
 	maxColumnPosition = 1664
 )
@@ -43,7 +45,7 @@ var (
 	// reservedBeforeValues and unreservedBeforeValues are the keywords that a constant can follow. Any other name before a string is a type.
 	reservedBeforeValues = wordSet(`select distinct all from where having on and or not case when then else in to for placing both leading
 		trailing symmetric asymmetric limit offset variadic default like ilike similar`)
-	unreservedBeforeValues = wordSet(`between escape by zone first next rows range groups value passing`)
+	unreservedBeforeValues = wordSet(`between escape by zone first next rows range groups value passing ref`)
 
 	// wordsAfterListItems can follow an item of ORDER BY or GROUP BY.
 	wordsAfterListItems = wordSet(`asc desc using nulls having window order limit offset fetch for union intersect except`)
@@ -57,7 +59,7 @@ type constantReplacer struct {
 	tokens  []Token
 	closing map[int]int  // the index of the closing bracket, by the index of the opening bracket
 	isKept  map[int]bool // the indexes of the numbers that are type modifiers or column positions
-	// inJSONDefault is true within the DEFAULT … ON EMPTY or ON ERROR of a JSON function.
+	// inJSONDefault is true within the DEFAULT … ON EMPTY or ON ERROR of a JSON function. A server looks up no cast for a NULL there.
 	inJSONDefault bool
 	out           []byte
 }
@@ -195,11 +197,9 @@ func (r *constantReplacer) isUntypedString(t Token) bool {
 // emitTypedLiteral emits the replacement for a literal such as DATE '2030-01-01'. The type begins at index i, and the string is at end.
 func (r *constantReplacer) emitTypedLiteral(i, end int) {
 	prefix, suffix := "CAST(NULL AS", ")"
-	switch {
-	case r.Is(r.at(i), "interval") && r.at(i+1).Char != '.': // Fields such as DAY may follow the string.
-		prefix, suffix = "", "'0'"
-	case r.inJSONDefault:
-		prefix, suffix = "", "''"
+	mayHaveFields := r.Is(r.at(i), "interval") && r.at(i+1).Char != '.' // as in INTERVAL '1' DAY
+	if mayHaveFields || r.inJSONDefault {
+		prefix, suffix = "", fixedString
 	}
 	r.emitReplacement(prefix)
 	for ; i < end; i++ {
@@ -247,9 +247,7 @@ func (r *constantReplacer) replaceString(i int) string {
 	case !r.isUntypedString(t):
 		return "B''"
 	case isExtractField, r.inJSONDefault:
-		// EXTRACT needs a string, and a server looks up no cast for a DEFAULT that is NULL. An empty string is no valid array, row or
-		// range, so it reaches no domain's check.
-		return "''"
+		return fixedString
 	case r.mayBeWholeColumn(i):
 		return "NULL" // A cast would give the column a name, which ORDER BY or NATURAL JOIN could see.
 	}

@@ -18,7 +18,7 @@ var constantReplacements = []struct{ sql, want string }{
 	{`TABLE t ORDER BY a[7], ARRAY[7, 7, 7], a IN (7, 7)`, `TABLE t ORDER BY a[ 0 ], ARRAY[ 0 , 0 , 0 ], a IN ( 0 , 0 )`},
 	{`SELECT a GROUP BY 1 UNION SELECT 7, 7, 7`, `SELECT a GROUP BY 1 UNION SELECT 0 , 0 , 0`},
 	{`SELECT (TABLE t ORDER BY 1), 7, 7`, `SELECT (TABLE t ORDER BY 1), 0 , 0`},
-	{`SELECT json_value(j, 'a' DEFAULT 'b' ON EMPTY) = 'c'`, `SELECT json_value(j, NULL DEFAULT '' ON EMPTY) = ?`},
+	{`SELECT json_value(j, 'a' DEFAULT 'b' ON EMPTY) = 'c'`, `SELECT json_value(j, NULL DEFAULT '0' ON EMPTY) = ?`},
 }
 
 func TestReplaceConstants(t *testing.T) {

@@ -181,7 +181,7 @@ var readsWithConstants = []string{
 	`SELECT j -> 'a', j -> 1, j #>> '{a}', j @> '{}', j @? '$.a', jsonb_path_query(j, '$.a'), (ARRAY[1, 2])[1:2] FROM o`, `SELECT j['a'][1] FROM o`,
 	`SELECT JSON_OBJECT('a' VALUE 'b', 'c': 1), JSON_ARRAY(1, 'a' NULL ON NULL), '{}' IS JSON`,
 	`SELECT JSON_VALUE(j, '$.a' PASSING 'b' AS x RETURNING mood DEFAULT 'ok'::text ON EMPTY), JSON_EXISTS(j, '$'), d = '2030-01-01' FROM o`,
-	`SELECT JSON_VALUE(j, '$.a' RETURNING mood DEFAULT text 'ok' ON ERROR) FROM o`,
+	`SELECT JSON_VALUE(j, '$.a' RETURNING mood DEFAULT text 'ok' ON ERROR), JSON_QUERY(j, '$' DEFAULT '[]' ON EMPTY) FROM o`,
 	`SELECT n IN (1, '2'), n IN (1, 5000000000), n NOT IN (1.5, 2), s = ANY ('{a}'), (n, s) IN ((1, 'a')), d BETWEEN '2030-01-01' AND '2031-01-01' FROM o`,
 	`SELECT concat('a', 1), format('%s', 'a'), json_build_object('a', 'b'), pg_typeof('a'), array_append(ARRAY[1], '2'), poly(1.5), concat(VARIADIC ARRAY['a'])`,
 	`SELECT 'a' = NULL, coalesce(NULL, 'a'), nullif('a', 'b'), greatest('1', 2), CASE 'a' WHEN 'b' THEN '1' ELSE 2 END, 'a' IS NULL`,
