@@ -20,7 +20,7 @@ type LexerSettings struct {
 //
 // ok is false if the text is not a single such statement, or if the settings do not determine where its tokens end.
 func ReplaceConstants(text []byte, settings LexerSettings) (sql []byte, ok bool) {
-	r := constantReplacer{Lexer: NewLexer(text)}
+	r := constantReplacer{Lexer: NewLexer(text), closing: map[int]int{}, isKept: map[int]bool{}, endsDistinctOn: map[int]bool{}}
 	if !r.readStatement(settings) || r.at(0).Char != '(' && !r.Is(r.at(0), "select", "values", "table", "with") {
 		return nil, false
 	}
@@ -59,6 +59,8 @@ type constantReplacer struct {
 	tokens  []Token
 	closing map[int]int  // the index of the closing bracket, by the index of the opening bracket
 	isKept  map[int]bool // the indexes of the numbers that are type modifiers or column positions
+	// endsDistinctOn has the indexes of the parentheses that close a DISTINCT ON.
+	endsDistinctOn map[int]bool
 	// inJSONDefault is true within the DEFAULT … ON EMPTY or ON ERROR of a JSON function. A server looks up no cast for a NULL there.
 	inJSONDefault bool
 	out           []byte
@@ -75,7 +77,6 @@ func (r *constantReplacer) at(i int) Token {
 // readStatement collects the tokens. It reports whether they certainly are those of one statement.
 func (r *constantReplacer) readStatement(settings LexerSettings) bool {
 	r.ConformingStrings = settings.ConformingStrings
-	r.closing, r.isKept = map[int]int{}, map[int]bool{}
 	var open []int
 	for t := r.nextStatementStart(); !t.EndsStatement(); t = r.Next() {
 		// Once standard_conforming_strings is known, only the encoding makes a word ambiguous, or a string that cannot have a UESCAPE.
@@ -106,6 +107,7 @@ func (r *constantReplacer) markColumnPositions() {
 			r.markListItems(i + 1)
 		case t.Char == '(' && r.Is(r.at(i-1), "on") && r.Is(r.at(i-2), "distinct"):
 			r.markListItems(i + 1)
+			r.endsDistinctOn[r.closing[i]] = true
 		}
 	}
 }
@@ -266,8 +268,7 @@ func (r *constantReplacer) mayBeWholeColumn(i int) bool {
 	if r.Is(r.at(after), "operator") {
 		after += 2
 	}
-	followsDistinctOn := r.at(before).Char == ')' && r.at(before-1).Class != Operator
-	startsItem := followsDistinctOn || r.at(before).Char == ',' || r.Is(r.at(before), "select", "distinct", "all")
+	startsItem := r.endsDistinctOn[before] || r.at(before).Char == ',' || r.Is(r.at(before), "select", "distinct", "all")
 	return startsItem && r.at(after).Char != '=' && !r.Is(r.at(after), "is")
 }
 

@@ -243,7 +243,7 @@ func TestReplacedConstantsResolveAlike(t *testing.T) {
 				t.Errorf("%s\nwith its values: %q\nwithout them: %q", sql, want, got)
 			}
 		}
-		mustBeRefused := []string{`SELECT zone 'a' FROM (SELECT 1 AS zone) x`, `SELECT n, s FROM o ORDER BY - -2`}
+		mustBeRefused := []string{`SELECT zone 'a' FROM (SELECT 1 AS zone) x`, `SELECT n, s FROM o ORDER BY - -2`, `SELECT "varchar"('5') 'a'`}
 		if major < 15 {
 			mustBeRefused = append(mustBeRefused, `SELECT 0xFFFFFFFF`, `SELECT 5_000_000_000`)
 		}
