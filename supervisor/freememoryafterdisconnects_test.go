@@ -45,9 +45,9 @@ func TestKeysOfUnusedPoolsAreForgotten(t *testing.T) {
 	t.Parallel()
 	var ring keyring
 	used := lane.PoolKey{Database: "used", ServerUser: "app"}
-	keys := ring.proven(used)
+	keys := ring.proven(used, nil)
 	for i := range 1000 {
-		ring.proven(lane.PoolKey{Database: fmt.Sprint(i), ServerUser: "app"})
+		ring.proven(lane.PoolKey{Database: fmt.Sprint(i), ServerUser: "app"}, nil)
 	}
 	poll.Await(t, "only the used pool is known", func() bool {
 		runtime.GC()
@@ -55,7 +55,7 @@ func TestKeysOfUnusedPoolsAreForgotten(t *testing.T) {
 		defer ring.mu.Unlock()
 		return len(ring.pools) == 1
 	})
-	if ring.proven(used) != keys {
+	if ring.proven(used, nil) != keys {
 		t.Error("the used pool has lost its keys")
 	}
 }
