@@ -76,3 +76,11 @@ func (t *consoleTarget) findOnPort() (consoleCandidates, error) {
 	}
 	return found, nil
 }
+
+// unsetVariablesOfOtherServers removes libpq's variables that choose a server, or ask for what no console offers. A DBA's shell has them
+// for PostgreSQL, and they do not apply to a process that a settings file or a port names.
+func unsetVariablesOfOtherServers() {
+	for _, name := range []string{"PGSERVICE", "PGHOSTADDR", "PGTARGETSESSIONATTRS", "PGGSSENCMODE"} {
+		_ = os.Unsetenv(name) // It cannot fail for a valid name.
+	}
+}

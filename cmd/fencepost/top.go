@@ -110,6 +110,9 @@ func loginCommand[S any](c *cobra.Command, connect func(context.Context, *pgconn
 		if err != nil {
 			return err
 		}
+		if target.dsn == "" {
+			unsetVariablesOfOtherServers()
+		}
 		var failures, lastFailure error
 		for _, way := range found.connStrings {
 			login, err := connurl.ClientConfig(way, c.ErrOrStderr())

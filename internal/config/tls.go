@@ -134,6 +134,9 @@ func (r *reader) validateTLS(c *Config) {
 	if f.LikePgBouncer {
 		f.ClientTLSMode = cmp.Or(f.ClientTLSMode, SSLMode(tlsconf.Disable))
 	}
+	if f.ClientTLSMode == "" && f.ClientTLSCertFile != "" {
+		r.warn(`has no effect without client_tls_sslmode: set that to "allow" or "require"`, f.ClientTLSCertFile, "fencepost", "client_tls_cert_file")
+	}
 	if f.LikePgBouncer && f.ServerTLSCAFile == "" && tlsconf.Mode(f.ServerTLSMode).Verifies() {
 		if i := slices.IndexFunc(systemAuthorities, func(path string) bool { return stamp(path) != "" }); i >= 0 {
 			f.ServerTLSCAFile = systemAuthorities[i]

@@ -100,3 +100,13 @@ func TestRequireVerifiesWithACAFile(t *testing.T) {
 		}
 	}
 }
+
+func TestCertificateWithoutAModeIsAWarning(t *testing.T) {
+	cfg, err := Parse("f.toml", []byte("[fencepost]\nclient_tls_cert_file = 'own.crt'\n[shards.x]\nhosts = ['h']\n"+rest))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := fmt.Sprint(cfg.Warnings()); !strings.Contains(got, "has no effect without client_tls_sslmode") {
+		t.Errorf("warnings: %s", got)
+	}
+}

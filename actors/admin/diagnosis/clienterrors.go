@@ -199,6 +199,8 @@ func (s *errorSeries) adviceSteps(e *senterrors.Entry) []string {
 			shard.InCommand(disabled) + "; on this process's admin console.", findClients}
 	case e.Remedy != "": // findClients is omitted: the facts name the clients, and Fencepost does not log a server's errors.
 		return slices.Compact([]string{e.Remedy, cmp.Or(e.Advice, e.Remedy)})
+	case e.Advice != "" && e.User == "": // Before the startup packet, the log has no such line.
+		return []string{e.Advice}
 	case e.Advice != "":
 		return []string{e.Advice, findClients}
 	}
