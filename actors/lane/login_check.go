@@ -36,7 +36,8 @@ func (m *Attach) answerUnless(refusal *pgerr.Error) any {
 }
 
 // hostPoolToCheck returns a host pool with connections that the client could get without a server login, or nil. It prefers one that serves
-// the client's target now. The others may serve it after a failover.
+// the client's target now. The others may serve it after a failover. If the primary denies the pool's own logins, it is checked too, so
+// that the client gets the error at its login.
 func (l *Lane) hostPoolToCheck(m *Attach) (found *hostPool) {
 	opensOwnConnection := l.key.Replication != nil
 	if !m.IsServerUser || opensOwnConnection || l.deps.LoginChecks == nil {
@@ -50,6 +51,9 @@ func (l *Lane) hostPoolToCheck(m *Attach) (found *hostPool) {
 		case found == nil:
 			found = hp
 		}
+	}
+	if primary := l.write; m.Target == ReadWrite && !l.paused && primary.rejected && pgerr.LoginDenied(primary.refusal.Code) {
+		return primary
 	}
 	return found
 }

@@ -176,8 +176,8 @@ func NoCredentials(user string, cause error) *Error {
 func OtherVerifier(user string) *Error {
 	return &Error{Severity: SeverityFatal, Code: InvalidAuthorization, isOtherVerifier: true,
 		Message: fmt.Sprintf("the server has a different SCRAM verifier for user %q from the one that clients log in with", user),
-		Detail:  "PostgreSQL makes a new verifier each time a password is set, even if the password is the same.",
-		Hint:    "Copy the user's verifier from pg_authid.rolpassword of that server again, and have a client log in."}
+		Detail:  "PostgreSQL makes a new verifier each time a password is set, even if the password is the same. It also shows another one if the password has expired.",
+		Hint:    "Check the role's VALID UNTIL. Otherwise copy the user's verifier from pg_authid.rolpassword of that server again, and have a client log in."}
 }
 
 // IsAboutRolePassword reports whether a server login has failed because the role has another password now, or its password has expired.

@@ -2,13 +2,12 @@
 // password, VALID UNTIL and pg_hba.conf only when a connection logs in, and no query tells an ordinary role about them. Without a check,
 // new clients would go on using connections that were opened before their access was revoked.
 //
-// A check is one more login, which is closed at once. Only a new client causes it, and a server gets at most one in a second. Its result
+// A check is one more login, which is closed at once. Only a new client causes it, and a server gets one a second on average. Its result
 // concerns only new clients: the pool keeps its connections, so connected clients stay, as they would at the server
 // (docs/dev/decisions/0139-a-new-client-needs-a-recent-server-login.md).
 package logincheck
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -25,15 +24,8 @@ const (
 	// check, so a busy pool's clients never do.
 	dueAfter   = 10 * time.Second
 	trustedFor = 15 * time.Second
-	// interval is the least time between two checks at one server.
-	interval = time.Second
-	// A client waits only for a check whose turn comes within maxQueueWait, and for at most maxLoginWait after that turn.
-	maxQueueWait = 2 * time.Second
-	maxLoginWait = time.Second
-	// A job that visits hundreds of idle pools one after another never makes the queue long, and would wait a second at each. So clients
-	// spend at most maxVainWait, and then a tenth of the time, in the queue for checks that admit them.
-	maxVainWait   = 3 * time.Second
-	vainWaitShare = 10
+	// maxWait bounds a client's wait for a check, since the server may be slow or frozen.
+	maxWait = 2 * time.Second
 	// forgetAfter bounds the memory, since clients choose the names of databases. A pool without a record is checked at its next client.
 	forgetAfter = time.Hour
 )
@@ -82,6 +74,7 @@ type Checker struct {
 
 // record is what is known about a Login.
 type record struct {
+	server  *server
 	triedAt time.Time // when the last login began
 	refusal *pgerr.Error
 	// isAboutPassword says that the refusal applies to the Account's other databases too.
@@ -91,19 +84,16 @@ type record struct {
 
 // Check is a login that is queued or running.
 type Check struct {
-	checker *Checker
-	login   Login
-	record  *record
-	ctx     context.Context
-	attempt Attempt
-	// awaitedUntil is when clients stop waiting for the result. It is zero if the queue was too long to wait at all.
-	awaitedUntil time.Time
-	// awaitedSince is when the first client began to wait, or zero.
-	awaitedSince time.Time
-	done         chan struct{}
+	checker   *Checker
+	login     Login
+	record    *record
+	ctx       context.Context
+	attempt   Attempt
+	startedAt time.Time // zero while it is queued
+	done      chan struct{}
 }
 
-// Admit decides about a new client of a pool, and queues a check if one is due. It does not block. If it returns a Check, the caller must
+// Admit decides about a new client of a pool, and causes a check if one is due. It does not block. If it returns a Check, the caller must
 // call its Wait for the decision. Otherwise refusal is the decision, and nil admits the client.
 func (c *Checker) Admit(login Login, pool Pool) (awaited *Check, refusal *pgerr.Error) {
 	c.mu.Lock()
@@ -114,23 +104,37 @@ func (c *Checker) Admit(login Login, pool Pool) (awaited *Check, refusal *pgerr.
 		return nil, nil
 	}
 	if r.pending == nil {
-		ctx, attempt := pool.NewLoginAttempt()
-		r.pending = &Check{checker: c, login: login, record: r, ctx: ctx, attempt: attempt, done: make(chan struct{})}
-		c.enqueue(r.pending, now)
+		c.enqueue(login, r, pool, now)
 	}
-	isTrusted := r.refusal == nil && now.Sub(r.triedAt) < trustedFor
-	if isTrusted || !now.Before(r.pending.awaitedUntil) {
+	k := r.pending
+	switch {
+	case k == nil, r.refusal == nil && now.Sub(r.triedAt) < trustedFor:
 		return nil, r.refusal
+	case r.refusal != nil: // The client would be refused, so it loses nothing by waiting for its turn.
+		return k, nil
+	case !k.hasStarted() && r.server.hasSavings(now):
+		c.start(k, now)
 	}
-	r.pending.awaitedSince = cmp.Or(r.pending.awaitedSince, now)
-	return r.pending, nil
+	if k.hasStarted() && now.Sub(k.startedAt) < maxWait {
+		return k, nil
+	}
+	return nil, nil
 }
 
-// Wait returns the server's refusal, or nil to admit the client. It blocks for three seconds at most, and then goes by the previous result.
+func (c *Checker) enqueue(login Login, r *record, pool Pool, now time.Time) {
+	ctx, attempt := pool.NewLoginAttempt()
+	r.pending = &Check{checker: c, login: login, record: r, ctx: ctx, attempt: attempt, done: make(chan struct{})}
+	r.server.add(r.pending)
+	if !r.server.isScheduled {
+		c.takeTurn(r.server, now)
+	}
+}
+
+// Wait returns the server's refusal, or nil to admit the client. It blocks for maxWait at most, and then goes by the previous result.
 func (k *Check) Wait() *pgerr.Error {
 	select {
 	case <-k.done:
-	case <-time.After(time.Until(k.awaitedUntil)):
+	case <-time.After(maxWait):
 	}
 	k.checker.mu.Lock()
 	defer k.checker.mu.Unlock()
@@ -150,18 +154,35 @@ func (r *record) isDue(now time.Time) bool {
 }
 
 func (c *Checker) recordOf(login Login, now time.Time) *record {
+	if now.Sub(c.sweptAt) >= forgetAfter {
+		c.sweep(now)
+	}
 	if r := c.records[login]; r != nil {
 		return r
 	}
 	if c.records == nil {
 		c.records = map[Login]*record{}
+		c.servers = map[string]*server{}
 	}
-	if now.Sub(c.sweptAt) >= forgetAfter {
-		c.sweptAt = now
-		maps.DeleteFunc(c.records, func(_ Login, r *record) bool { return r.pending == nil && now.Sub(r.triedAt) >= forgetAfter })
+	if c.servers[login.Host] == nil {
+		c.servers[login.Host] = &server{}
 	}
-	c.records[login] = &record{}
-	return c.records[login]
+	r := &record{server: c.servers[login.Host]}
+	r.server.pools++
+	c.records[login] = r
+	return r
+}
+
+// sweep forgets the pools that have had no login for long, and the servers that have no pool then.
+func (c *Checker) sweep(now time.Time) {
+	c.sweptAt = now
+	for login, r := range c.records {
+		if r.pending == nil && now.Sub(r.triedAt) >= forgetAfter {
+			delete(c.records, login)
+			r.server.pools--
+		}
+	}
+	maps.DeleteFunc(c.servers, func(_ string, s *server) bool { return s.pools == 0 })
 }
 
 // note records the outcome of a login, unless a later login has already ended.
@@ -176,7 +197,7 @@ func (c *Checker) note(login Login, began time.Time, outcome Outcome) {
 		if r.isAboutPassword {
 			c.forgetPasswordRefusals(login.Account)
 		}
-		*r = record{triedAt: began, pending: r.pending}
+		*r = record{server: r.server, triedAt: began, pending: r.pending}
 	case outcome.Refusal != nil:
 		r.refusal = outcome.Refusal
 		r.isAboutPassword = slices.Contains(outcome.AlsoRefused, login.Database)
@@ -200,62 +221,48 @@ func (c *Checker) spreadPasswordRefusal(account Account, outcome Outcome) {
 func (c *Checker) forgetPasswordRefusals(account Account) {
 	for login, r := range c.records {
 		if login.Account == account && r.isAboutPassword {
-			*r = record{pending: r.pending}
+			*r = record{server: r.server, pending: r.pending}
 		}
 	}
 }
 
-func (c *Checker) enqueue(k *Check, now time.Time) {
-	s := c.servers[k.login.Host]
-	if s == nil {
-		if c.servers == nil {
-			c.servers = map[string]*server{}
-		}
-		s = &server{}
-		c.servers[k.login.Host] = s
-		guard.Go(guard.LogOnly, func() { c.runNext(k.login.Host) })
-	}
-	queueWait := max(s.nextTurn.Sub(now), 0) + time.Duration(s.add(k))*interval
-	if queueWait == 0 || queueWait <= maxQueueWait && s.mayMakeClientsWait(now) {
-		k.awaitedUntil = now.Add(queueWait + maxLoginWait)
-	}
+// start runs a check on a goroutine of its own, which ends with the login.
+func (c *Checker) start(k *Check, now time.Time) {
+	k.startedAt = now
+	k.record.server.spend(now)
+	guard.Go(guard.LogOnly, func() {
+		var outcome Outcome
+		guard.LogPanicAndContinue(func() { outcome = k.attempt(k.ctx) })
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.note(k.login, now, outcome)
+		k.finish()
+	})
 }
 
-// runNext runs the check whose turn it is at a server.
-func (c *Checker) runNext(host string) {
-	began := time.Now()
-	k := c.beginTurn(host, began)
-	if k == nil {
-		return
-	}
-	var outcome Outcome
-	guard.LogPanicAndContinue(func() { outcome = k.attempt(k.ctx) })
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.note(k.login, began, outcome)
-	if s := c.servers[host]; s != nil && outcome.Refusal == nil && !k.awaitedSince.IsZero() {
-		s.noteVainWait(began, began.Sub(k.awaitedSince))
-	}
-	k.finish()
-}
-
-// beginTurn returns the next check that is still needed, and schedules the turn after it. If there is none, it forgets the server.
-func (c *Checker) beginTurn(host string, now time.Time) *Check {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	s := c.servers[host]
-	for k := s.take(); k != nil; k = s.take() {
-		if k.ctx.Err() != nil || !k.record.isDue(now) {
+// takeTurn starts the next queued check of a server, if its budget allows that, and schedules the next turn while checks are queued.
+func (c *Checker) takeTurn(s *server, now time.Time) {
+	for k := s.take(now); k != nil; k = s.take(now) {
+		switch {
+		case k.hasStarted():
+		case k.ctx.Err() != nil, !k.record.isDue(now):
 			k.finish()
-			continue
+		default:
+			s.noteTurn(k, now)
+			c.start(k, now)
 		}
-		s.nextTurn = now.Add(interval)
-		guard.AfterFunc(guard.LogOnly, interval, func() { c.runNext(host) })
-		return k
 	}
-	delete(c.servers, host)
-	return nil
+	s.isScheduled = s.hasQueued()
+	if s.isScheduled {
+		guard.AfterFunc(guard.LogOnly, s.untilNextTurn(now), func() {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			c.takeTurn(s, time.Now())
+		})
+	}
 }
+
+func (k *Check) hasStarted() bool { return !k.startedAt.IsZero() }
 
 func (k *Check) finish() {
 	k.record.pending = nil

@@ -34,9 +34,15 @@ func withServer(t *testing.T, test func(t *testing.T, s *fakeServer)) {
 		test(t, s)
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		for i := 1; i < len(s.began); i++ {
-			if gap := s.began[i].Sub(s.began[i-1]); gap < time.Second {
-				t.Fatalf("the server got two checks within %s", gap)
+		burst := 20
+		if len(s.records) > 100 {
+			burst = 1
+		}
+		for last := range s.began {
+			for first := range last {
+				if span := s.began[last].Sub(s.began[first]); last-first+1 > burst+int(span/time.Second) {
+					t.Fatalf("the server got %d checks within %s", last-first+1, span)
+				}
 			}
 		}
 	})
@@ -131,38 +137,58 @@ func keepBusy(pools []fakePool, lasts time.Duration) (waits int) {
 func manyUsers(i int) (user, database string)     { return fmt.Sprint("user", i), "shop" }
 func manyDatabases(i int) (user, database string) { return "app", fmt.Sprint("tenant", i) }
 
-func TestIdlePoolsRefuseTheirFirstClient(t *testing.T) {
+func TestIdlePoolsRefuseTheirFirstClients(t *testing.T) {
 	withServer(t, func(t *testing.T, s *fakeServer) {
-		pools := s.openMany(3, manyUsers)
-		time.Sleep(15 * time.Second)
-		if s.checks() != 0 {
-			t.Error("a pool without new clients was checked")
-		}
-		var clients sync.WaitGroup
-		for _, p := range pools {
-			p.answers(Outcome{Refusal: wrongPassword})
-			clients.Go(func() { p.expect(t, "one of three at the same time", false, 2100*time.Millisecond) })
-		}
-		clients.Wait()
-	})
-}
-
-func TestJobVisitsIdlePoolsOneAfterAnother(t *testing.T) {
-	for _, isRevoked := range []bool{false, true} {
-		withServer(t, func(t *testing.T, s *fakeServer) {
-			pools := s.openMany(500, manyUsers)
-			time.Sleep(time.Minute)
-			began := time.Now()
-			for _, p := range pools {
+		pools := s.openMany(19, manyUsers)
+		for range 3 {
+			before := s.checks()
+			time.Sleep(20 * time.Second)
+			if s.checks() != before {
+				t.Error("a pool without new clients was checked")
+			}
+			var clients sync.WaitGroup
+			for i, p := range pools {
+				isRevoked := i%2 == 1
 				if isRevoked {
 					p.answers(Outcome{Refusal: wrongPassword})
 				}
-				p.expect(t, p.login.User, !isRevoked, 1100*time.Millisecond)
-				time.Sleep(10 * time.Millisecond)
+				clients.Go(func() { p.expect(t, p.login.User, !isRevoked, s.delay) })
 			}
-			if took := time.Since(began); !isRevoked && took > 10*time.Second {
-				t.Errorf("a job of 5 s took %s", took)
+			clients.Wait()
+			for _, p := range pools {
+				s.NoteAccepted(p.login, time.Now())
 			}
+		}
+	})
+}
+
+func TestJobVisitsIdlePoolsWithoutWaitingForTurns(t *testing.T) {
+	for _, n := range []int{50, 500} {
+		withServer(t, func(t *testing.T, s *fakeServer) {
+			pools := s.openMany(n, manyUsers)
+			time.Sleep(time.Minute)
+			for _, p := range pools {
+				p.expect(t, p.login.User, true, s.delay)
+			}
+		})
+	}
+}
+
+// Those that are refused first keep trying, which must not delay the refusal of the others.
+func TestDozenBusyUsersAreRefusedWithin15Seconds(t *testing.T) {
+	for offset := range 15 {
+		withServer(t, func(t *testing.T, s *fakeServer) {
+			pools := s.openMany(12, manyUsers)
+			keepBusy(pools, time.Duration(300+offset)*time.Second)
+			for _, p := range pools {
+				p.answers(Outcome{Refusal: wrongPassword})
+			}
+			keepBusy(pools, 15*time.Second)
+			var clients sync.WaitGroup
+			for _, p := range pools {
+				clients.Go(func() { p.expect(t, p.login.User, false, maxWait) })
+			}
+			clients.Wait()
 		})
 	}
 }
@@ -192,7 +218,7 @@ func TestOnlyARefusalCounts(t *testing.T) {
 
 		time.Sleep(time.Minute)
 		s.takes(15 * time.Second)
-		p.expect(t, "a silent server", true, time.Second)
+		p.expect(t, "a silent server", true, maxWait)
 		p.expect(t, "the next client", true, 0)
 
 		time.Sleep(time.Minute)
@@ -232,13 +258,13 @@ func TestHundredsOfBusyUsers(t *testing.T) {
 		keepBusy(pools, 20*time.Second)
 		restored.expect(t, "the first in the queue", false, 3*time.Second)
 		restored.answers(Outcome{IsAccepted: true})
-		keepBusy(pools, 3*time.Second)
+		keepBusy(pools, 5*time.Second)
 		restored.expect(t, "restored, beside a long queue", true, 0)
 
-		if waits := keepBusy(pools[:499], 400*time.Second); waits != 0 {
-			t.Errorf("%d clients have waited", waits)
+		if waits := keepBusy(pools[:499], 400*time.Second); waits > s.checks() { // A client waits only while its pool's check runs.
+			t.Errorf("%d clients have waited for %d checks", waits, s.checks())
 		}
-		keepBusy(pools, 100*time.Second)
+		keepBusy(pools, 110*time.Second)
 		revoked.expect(t, "the last in the queue", false, 3*time.Second)
 	})
 }
@@ -249,6 +275,7 @@ func TestUserWithHundredsOfDatabases(t *testing.T) {
 		other := s.open("other", "shop")
 		keepBusy(pools, 20*time.Second)
 		other.answers(Outcome{Refusal: wrongPassword})
+		keepBusy([]fakePool{other}, 3*time.Second)
 		other.expect(t, "another user", false, 3*time.Second)
 
 		trusted, withPassword := pools[499], pools[:499]
@@ -263,12 +290,12 @@ func TestUserWithHundredsOfDatabases(t *testing.T) {
 		for _, p := range withPassword[400:410] {
 			p.expect(t, "a database that was not checked yet", false, 3*time.Second)
 		}
-		trusted.expect(t, "a database that asks for no password", true, 0)
+		trusted.expect(t, "a database that asks for no password", true, s.delay)
 
 		for _, p := range withPassword {
 			p.answers(Outcome{IsAccepted: true})
 		}
-		keepBusy(pools, 3*time.Second)
+		keepBusy(pools, 10*time.Second)
 		if slices.ContainsFunc(pools, func(p fakePool) bool { isAdmitted, _ := p.connect(); return !isAdmitted }) {
 			t.Error("a database still refuses the restored password")
 		}

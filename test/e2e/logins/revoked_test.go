@@ -87,6 +87,14 @@ func TestRevokedAccessRefusesNewClientsOnly(t *testing.T) {
 		Should(t, conn.Exec(t.Context(), "SELECT 1").Close(), "the connected client of", user)
 	}
 
+	// A pool without connections could still answer a login from what it remembers.
+	g.SQL("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'expired'")
+	Await(t, "the pool is refused", func() bool {
+		return strings.Contains(fmt.Sprint(connected["expired"].Exec(t.Context(), "SELECT 1").Close()), "28P01")
+	})
+	_, err := Connect(t.Context(), g.Transaction(), "expired", "old")
+	Mentions(t, "a login to the empty pool", fmt.Sprint(err), "28P01")
+
 	// The pools fill the limit of this role, so the server answers its check with 53300.
 	g.SQL("ALTER ROLE changed PASSWORD 'old' CONNECTION LIMIT 1", "ALTER ROLE by_verifier PASSWORD '"+verifier+"'",
 		"ALTER ROLE expired VALID UNTIL 'infinity'")
