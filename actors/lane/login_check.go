@@ -25,7 +25,8 @@ func (l *Lane) sendIfServerAdmits(m *Attach) {
 		return
 	}
 	root := l.root
-	guard.Go(guard.LogOnly, func() { root.Send(m.From, m.answerUnless(check.Wait())) }) // Wait ends within seconds.
+	answer := func(refusal *pgerr.Error) { root.Send(m.From, m.answerUnless(refusal)) }
+	guard.Go(func(p *guard.Panic) { answer(pgerr.Internal(p).Fatal()) }, func() { answer(check.Wait()) }) // Wait ends within seconds.
 }
 
 func (m *Attach) answerUnless(refusal *pgerr.Error) any {

@@ -230,14 +230,13 @@ func (c *Checker) forgetPasswordRefusals(account Account) {
 func (c *Checker) start(k *Check, now time.Time) {
 	k.startedAt = now
 	k.record.server.spend(now)
-	guard.Go(guard.LogOnly, func() {
-		var outcome Outcome
-		guard.LogPanicAndContinue(func() { outcome = k.attempt(k.ctx) })
+	end := func(outcome Outcome) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.note(k.login, now, outcome)
 		k.finish()
-	})
+	}
+	guard.Go(func(*guard.Panic) { end(Outcome{}) }, func() { end(k.attempt(k.ctx)) })
 }
 
 // takeTurn starts the next queued check of a server, if its budget allows that, and schedules the next turn while checks are queued.
@@ -254,12 +253,17 @@ func (c *Checker) takeTurn(s *server, now time.Time) {
 	}
 	s.isScheduled = s.hasQueued()
 	if s.isScheduled {
-		guard.AfterFunc(guard.LogOnly, s.untilNextTurn(now), func() {
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			c.takeTurn(s, time.Now())
-		})
+		c.scheduleTurn(s, s.untilNextTurn(now))
 	}
+}
+
+// scheduleTurn starts the server's timer. After a panic it starts it again, because nothing else would empty the queue.
+func (c *Checker) scheduleTurn(s *server, delay time.Duration) {
+	guard.AfterFunc(func(*guard.Panic) { c.scheduleTurn(s, interval) }, delay, func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.takeTurn(s, time.Now())
+	})
 }
 
 func (k *Check) hasStarted() bool { return !k.startedAt.IsZero() }
