@@ -111,22 +111,26 @@ func scramExcept(t *testing.T, admin string) (path string) {
 	return path
 }
 
-// The first client of an idle pool is refused too, however Fencepost was started.
+// The first client of an idle pool is refused too, however Fencepost was started. A connected client goes on writing, although the monitor
+// has the same user.
 func TestTimedRevokedPasswordStopsWithin15Seconds(t *testing.T) {
 	g := StartGroup(t, Front{})
-	var places []Place
+	connected := map[Place]*pgconn.PgConn{}
 	for _, way := range WaysIn {
 		at := Place{Name: string(way), Addr: way.Start(t, g.Node.Addr()).Addr, Database: "e2e"}
-		Same(t, at.Name, psqlAs(t, at, AppUser, AppPassword), AppUser)
-		places = append(places, at)
+		conn, err := Connect(t.Context(), at, AppUser, AppPassword)
+		Must(t, err)
+		defer conn.Close(t.Context())
+		connected[at] = conn
 	}
 	g.SQL("ALTER ROLE " + AppUser + " PASSWORD 'new'")
 	want := psqlAs(t, g.Direct(), AppUser, AppPassword)
 	Must(t, poll.For(t.Context(), 15*time.Second))
-	for _, at := range places {
+	for at, conn := range connected {
 		began := time.Now()
 		Same(t, at.Name, psqlAs(t, at, AppUser, AppPassword), want)
 		AtMost(t, "the refusal", time.Since(began), 3*time.Second)
+		Should(t, conn.Exec(t.Context(), "DELETE FROM written").Close(), "the connected client of", at.Name)
 	}
 }
 
