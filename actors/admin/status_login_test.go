@@ -13,7 +13,8 @@ import (
 	"fencepost/internal/senterrors"
 )
 
-// plantedSecrets are what the test puts into a process. Only a request with a login may see them.
+// plantedSecrets are the statements, addresses and error texts that the test puts into a process.
+// Only a request with a login may see them.
 var plantedSecrets = []string{"update stock", "192.0.2.7", "192.0.2.8", "secret-of-a-client", "secret-of-a-detail", "secret-of-a-monitor",
 	"secret-of-a-probe", "secret-of-an-election", "secret-of-a-doubt", "secret-of-the-fleet", "secret-of-a-member", "secret-of-a-gap"}
 

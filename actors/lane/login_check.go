@@ -53,8 +53,9 @@ func (l *Lane) hostPoolToCheck(m *Attach) (found *hostPool) {
 			found = hp
 		}
 	}
-	if primary := l.write; m.Target == ReadWrite && !l.paused && primary.rejected && pgerr.LoginDenied(primary.refusal.Code) {
-		return primary
+	primaryDeniesLogins := l.write.rejected && pgerr.LoginDenied(l.write.refusal.Code)
+	if primaryDeniesLogins && m.Target == ReadWrite && !l.paused {
+		return l.write
 	}
 	return found
 }

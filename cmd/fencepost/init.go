@@ -35,7 +35,7 @@ type answers struct {
 	service, resolveCommits              bool
 	// url has the further parameters of a URL. It is empty if the flags have named the servers.
 	url connurl.URL
-	// serverTLS is what the URL says about TLS, with the files that findServerTLS has found.
+	// serverTLS holds the URL's TLS settings, with the files that findServerTLS has found.
 	serverTLS connurl.TLS
 }
 

@@ -12,7 +12,7 @@ import (
 	"fencepost/internal/tlsconf"
 )
 
-// ClientTLS is what the settings say about TLS with clients. Its mode is disable if they name none. See also AllowsSelfSigned.
+// ClientTLS returns the settings for TLS with clients. The mode is disable if they name none. See also AllowsSelfSigned.
 func (f *Fencepost) ClientTLS() tlsconf.Settings {
 	mode := cmp.Or(tlsconf.Mode(f.ClientTLSMode), tlsconf.Disable)
 	return tlsconf.Settings{Mode: mode, KeyFile: f.ClientTLSKeyFile, CertFile: f.ClientTLSCertFile, CAFile: f.ClientTLSCAFile,

@@ -81,7 +81,8 @@ func (r *constantReplacer) readStatement(settings LexerSettings) bool {
 	for t := r.nextStatementStart(); !t.EndsStatement(); t = r.Next() {
 		// Once standard_conforming_strings is known, only the encoding makes a word ambiguous, or a string that cannot have a UESCAPE.
 		dependsOnEncoding := t.Class == Word || t.Class == String && lowerByte(r.text[t.Start]) != 'u'
-		if r.Ambiguous && (!dependsOnEncoding || !settings.HasServerEncoding || r.ConformingStrings == ConformingUnknown) {
+		isSettledBySettings := dependsOnEncoding && settings.HasServerEncoding && r.ConformingStrings != ConformingUnknown
+		if r.Ambiguous && !isSettledBySettings {
 			return false
 		}
 		r.Ambiguous = false
@@ -117,7 +118,8 @@ func (r *constantReplacer) markListItems(i int) {
 	for startsItem := true; ; i++ {
 		t, last := r.at(i), max(i, r.closing[i])
 		next := r.at(last + 1)
-		isWholeItem := startsItem && (next.Class == EndOfText || next.Char == ',' || next.Char == ')' || r.isInWordSet(next, wordsAfterListItems))
+		endsItem := next.Class == EndOfText || next.Char == ',' || next.Char == ')' || r.isInWordSet(next, wordsAfterListItems)
+		isWholeItem := startsItem && endsItem
 		switch {
 		case t.Class == EndOfText, t.Char == ')', r.Is(t, "select", "values", "returning", "by"):
 			return
@@ -142,7 +144,8 @@ func (r *constantReplacer) emitFrom(i int) int {
 	if t.IsName() && before.Char != '.' && !isKeyword {
 		end := r.endOfTypeName(i)
 		isTypedLiteral := r.isUntypedString(r.at(end))
-		if isTypedLiteral || before.Class == Cast || r.Is(before, "as") || r.isInWordSet(t, typesWithModifiers) {
+		mayNameType := before.Class == Cast || r.Is(before, "as") || r.isInWordSet(t, typesWithModifiers)
+		if isTypedLiteral || mayNameType {
 			for j := i; j < end; j++ {
 				r.isKept[j] = true
 			}

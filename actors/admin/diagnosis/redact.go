@@ -8,7 +8,7 @@ import (
 
 // This file reduces a diagnosis to what the status page shows without a login.
 
-// addressSeparator is what application_name_add_host puts between an application's name and the client's address.
+// addressSeparator stands between an application's name and the client's address that application_name_add_host appends.
 const addressSeparator = " - "
 
 var addressInQuotedName = regexp.MustCompile(addressSeparator + `[^"]*"`)

@@ -45,7 +45,7 @@ type Login struct {
 	Database string
 }
 
-// Outcome is what a server has answered to a check. The zero value means that the server has not decided, because it is full or absent.
+// Outcome is a server's answer to a check. The zero value means that the server has not decided, because it is full or absent.
 type Outcome struct {
 	IsAccepted bool
 	Refusal    *pgerr.Error
@@ -72,7 +72,7 @@ type Checker struct {
 	sweptAt time.Time
 }
 
-// record is what is known about a Login.
+// record holds the time and the result of a Login's last attempt.
 type record struct {
 	server  *server
 	triedAt time.Time // when the last login began

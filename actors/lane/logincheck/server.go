@@ -3,7 +3,7 @@ package logincheck
 import "time"
 
 const (
-	// interval is what one check costs of a server's budget, which grows with the time.
+	// interval is the time in which a server's budget grows by one check.
 	interval = time.Second
 	// A server with up to fewPools pools can save up for maxBurst checks at once. The first clients of several idle pools, such as jobs
 	// that start at the same minute, then need neither wait for their turns nor go unchecked.

@@ -20,7 +20,7 @@ var (
 	// startupParameters are the settings of a session that pgconn takes from a connection string or from libpq's variables.
 	startupParameters = []string{"application_name", "client_encoding", "options", "timezone"}
 
-	// clientParameters are those that a command accepts in addition to the parameters of the servers' URL. pgconn applies the first line.
+	// clientParameters lists the parameters that a command accepts in addition to those of the servers' URL. pgconn applies the first line.
 	// The others are ignored, which costs no protection.
 	clientParameters = []string{
 		"target_session_attrs", "sslcertmode", "sslnegotiation", "min_protocol_version", "max_protocol_version",

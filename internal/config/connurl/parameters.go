@@ -124,8 +124,9 @@ func parseQuery(query string) parameters {
 		rawName, rawValue, hasValue := strings.Cut(pair, "=")
 		name, nameErr := url.PathUnescape(strings.TrimSpace(rawName))
 		value, valueErr := url.PathUnescape(strings.TrimSpace(rawValue))
+		isMalformed := !hasValue || strings.Contains(rawValue, "=") || nameErr != nil || valueErr != nil
 		switch {
-		case !hasValue || strings.Contains(rawValue, "=") || nameErr != nil || valueErr != nil:
+		case isMalformed:
 		case name == "ssl" && value == "true": // libpq accepts this spelling from JDBC.
 			params["sslmode"] = "require"
 		case name == "requiressl" && strings.HasPrefix(value, "1"):

@@ -61,7 +61,7 @@ type Fencepost struct {
 	HTTP string // admin_http, "" for none
 	File string // its settings
 
-	// Login is what Get logs in with, or nil. Lay sets it to the first of admin_users, if the settings have that user's password.
+	// Login is the user and password for Get, or nil. Lay sets it to the first of admin_users, if the settings have that user's password.
 	Login *url.Userinfo
 	// LoginNeedsTLS makes Get use HTTPS wherever it logs in. Lay sets it if clients need TLS.
 	LoginNeedsTLS bool
