@@ -9,7 +9,7 @@ import (
 	"slices"
 )
 
-// purpose lists the usages that OpenSSL requires in a client's chain, or of a server's (openssl-verification-options(1), "Certificate
+// purpose lists the usages that OpenSSL requires in a client's chain, or in a server's (openssl-verification-options(1), "Certificate
 // Extensions"). An extension that is absent allows everything. anyExtendedKeyUsage allows nothing.
 type purpose struct {
 	name           string // as in nsCertType
