@@ -123,6 +123,7 @@ func (f *fleet) Receive(ctx actor.Context) {
 		f.receivedState(ctx, now, msg)
 	case *nodeSeen:
 		f.nodeSeen(now, msg)
+		f.sendMembersToShards(ctx) // The process may stop before the next tick, and its state files must know this member.
 	case *nodeGone:
 		f.nodeGone(now, msg)
 	case *pinged:
@@ -333,12 +334,7 @@ func (f *fleet) tick(ctx actor.Context, now time.Time, msg *tick) {
 	f.announceLivenessLockState() // A reload may have changed the shards.
 	f.maintainRoster(now)
 	f.requestLivenessLockScans(ctx, now)
-	members := f.membership()
-	for _, subs := range f.subscribers {
-		for _, s := range subs {
-			s.sendMembers(ctx, members)
-		}
-	}
+	f.sendMembersToShards(ctx)
 	for _, m := range f.roster.others() {
 		f.requestSettingsIfDifferent(m)
 	}

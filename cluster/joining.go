@@ -157,6 +157,15 @@ func (f *fleet) expect(now time.Time, members []netip.AddrPort) {
 	}
 }
 
+func (f *fleet) sendMembersToShards(ctx actor.Context) {
+	members := f.membership()
+	for _, subs := range f.subscribers {
+		for _, s := range subs {
+			s.sendMembers(ctx, members)
+		}
+	}
+}
+
 // sendMembers tells a shard where the other members are, and how many there have to be, if that is new to it.
 func (s *subscriber) sendMembers(ctx actor.Context, m Members) {
 	isSameRun := func(a, b membership.Entry) bool {
