@@ -103,19 +103,23 @@ func (c *Checker) Admit(login Login, pool Pool) (awaited *Check, refusal *pgerr.
 	if !r.isDue(now) {
 		return nil, nil
 	}
-	if r.pending == nil {
+	wasQueued := r.pending != nil
+	if !wasQueued {
 		c.enqueue(login, r, pool, now)
 	}
 	k := r.pending
-	switch {
-	case k == nil, r.refusal == nil && now.Sub(r.triedAt) < trustedFor:
+	isRefused := r.refusal != nil
+	isRecent := now.Sub(r.triedAt) < trustedFor
+	if k == nil || isRecent && !isRefused {
 		return nil, r.refusal
-	case r.refusal != nil: // The client would be refused, so it loses nothing by waiting for its turn.
-		return k, nil
-	case !k.hasStarted() && r.server.hasSavings(now):
+	}
+	// A refused application that tries again without end must not use up the savings.
+	mayJumpQueue := !isRecent && (!isRefused || !wasQueued)
+	if mayJumpQueue && !k.hasStarted() && r.server.hasSavings(now) {
 		c.start(k, now)
 	}
-	if k.hasStarted() && now.Sub(k.startedAt) < maxWait {
+	endsSoon := k.hasStarted() && now.Sub(k.startedAt) < maxWait
+	if endsSoon || isRefused { // A client that would be refused loses nothing by waiting for its turn.
 		return k, nil
 	}
 	return nil, nil

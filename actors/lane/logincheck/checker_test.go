@@ -162,6 +162,34 @@ func TestIdlePoolsRefuseTheirFirstClients(t *testing.T) {
 	})
 }
 
+func TestIdlePoolsAdmitTheirFirstClientsAfterAccessIsRestored(t *testing.T) {
+	withServer(t, func(t *testing.T, s *fakeServer) {
+		pools := s.openMany(19, manyUsers)
+		for _, outcome := range []Outcome{{Refusal: wrongPassword}, {IsAccepted: true}} {
+			time.Sleep(20 * time.Second)
+			var clients sync.WaitGroup
+			for _, p := range pools {
+				p.answers(outcome)
+				clients.Go(func() { p.expect(t, p.login.User, outcome.IsAccepted, s.delay) })
+			}
+			clients.Wait()
+		}
+	})
+}
+
+func TestRefusedUsersThatKeepTryingLeaveTheSavings(t *testing.T) {
+	withServer(t, func(t *testing.T, s *fakeServer) {
+		pools := s.openMany(50, manyUsers)
+		for _, p := range pools {
+			p.answers(Outcome{Refusal: wrongPassword})
+		}
+		keepBusy(pools[10:], 3*time.Minute)
+		for _, p := range pools[:10] {
+			p.expect(t, p.login.User, false, s.delay)
+		}
+	})
+}
+
 func TestJobVisitsIdlePoolsWithoutWaitingForTurns(t *testing.T) {
 	for _, n := range []int{50, 500} {
 		withServer(t, func(t *testing.T, s *fakeServer) {
