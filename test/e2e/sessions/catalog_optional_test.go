@@ -14,6 +14,10 @@ import (
 // neverKnown is a setting with which no catalog fits.
 const neverKnown = "max_catalog_bytes = 1"
 
+// blockCatalogReads makes every read of the catalog wait. It locks a system catalog that has no cache, because after a vacuum of pg_class
+// the next login opens all those that have one, and would wait too.
+const blockCatalogReads = "LOCK pg_policy"
+
 // newTenantLab has a pool of one, and a table t whose trigger sets app.tenant.
 func newTenantLab(t *testing.T, version string, lines ...string) *Lab {
 	l := NewLab(t, version, append(lines, "default_pool_size = 1", `catalog_interval = "1h"`, `lastval_wait = "0s"`)...)
@@ -42,7 +46,7 @@ func TestNobodyWaitsForTheCatalog(t *testing.T) {
 	t.Parallel()
 	l := newTenantLab(t, "")
 	locker := MustLogin(t, l.Direct(), "user", "postgres")
-	locker.Does(t, "BEGIN", "LOCK pg_foreign_data_wrapper")
+	locker.Does(t, "BEGIN", blockCatalogReads)
 	const waits = "SELECT coalesce(min(pid), 0)::text FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'relation'"
 	Await(t, "clients come and go during one wait of a reader", func() bool {
 		reader := l.Value(waits)

@@ -113,11 +113,11 @@ func TestEventTriggerDuringTheFirstCatalogRead(t *testing.T) {
 	l.SQL(migratedSchema)
 	l.SQL(eventTrigger(addTrigger))
 	locker := MustLogin(t, l.Direct(), "user", "postgres")
-	locker.Does(t, "BEGIN", "LOCK pg_foreign_data_wrapper")
+	locker.Does(t, "BEGIN", blockCatalogReads)
 	owner, other := MustLogin(t, l.Transaction()), MustLogin(t, l.Transaction())
 	Await(t, "the read waits for the lock", func() bool {
 		owner.Does(t, "SELECT 1")
-		return l.Value("SELECT count(*)::text FROM pg_locks WHERE NOT granted AND relation = 'pg_foreign_data_wrapper'::regclass"+
+		return l.Value("SELECT count(*)::text FROM pg_locks WHERE NOT granted AND relation = 'pg_policy'::regclass"+
 			" AND database = (SELECT oid FROM pg_database WHERE datname = current_database())") != "0"
 	})
 	owner.Does(t, "ALTER TABLE t ADD c int")

@@ -98,7 +98,7 @@ func TestRoutineCheckWaitsForNoLockOnAPoolsConnection(t *testing.T) {
 	pooled := g.Rows("SHOW SERVERS")[0]["remote_pid"]
 	locker := g.Admin()
 	defer pgcluster.HangUp(locker)
-	_, err := locker.Exec(t.Context(), "BEGIN; LOCK pg_statistic_ext")
+	_, err := locker.Exec(t.Context(), "BEGIN; "+blockCatalogReads)
 	Must(t, err)
 	Await(t, "a read has waited for the lock", func() bool {
 		g.client.Does(t, "SELECT txid_current()")

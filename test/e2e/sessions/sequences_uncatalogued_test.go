@@ -25,7 +25,7 @@ func TestCurrvalWithoutACurrentCatalog(t *testing.T) {
 	first.Does(t, "CREATE FUNCTION place() RETURNS void LANGUAGE sql AS ''")
 	l.KnowsCatalog(first)
 	// No further read of the catalog succeeds.
-	MustLogin(t, l.Direct(), "user", "postgres").Does(t, "BEGIN", "LOCK pg_foreign_data_wrapper")
+	MustLogin(t, l.Direct(), "user", "postgres").Does(t, "BEGIN", blockCatalogReads)
 	first.Does(t, schema)
 	first.Terminate()
 
