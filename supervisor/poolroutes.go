@@ -85,6 +85,8 @@ func (r *routeCache) findRoute(database, user string) (*shared.Route, *pgerr.Err
 
 func (r *routeCache) sessionIsolation(db *config.Database) shared.SessionIsolation {
 	switch cmp.Or(db.SessionIsolation, r.cfg.Fencepost.SessionIsolation) {
+	case config.IsolateCatalog:
+		return shared.IsolateByCatalog
 	case config.IsolateAlways:
 		return shared.IsolateAlways
 	case config.IsolateText:

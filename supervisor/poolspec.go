@@ -34,6 +34,7 @@ func (r *routeCache) spec(db *config.Database, serverUser string, password confi
 	spec.Hosts, spec.Catalog = r.rotation(db), r.s.catalogs.GetOrCreate(db.Shard, db.DBName)
 	spec.Catalog.SetWriteFreePeriod(&spec.Shard.Quiet)
 	spec.SamplesFunctions = p.Mode != config.PoolSession && r.sessionIsolation(db) != shared.IsolateBySQLText
+	spec.IsGuarded = spec.SamplesFunctions && r.sessionIsolation(db) == shared.IsolateAuto
 	spec.HasFleetLimit = r.cfg.Fleet != nil && r.cfg.Fleet.MaxServerConnections > 0
 	limitPool(spec, f, p)
 	careForServers(spec, f, db, p.Mode == config.PoolSession)

@@ -178,9 +178,9 @@ func (p *process) Catalogs() *catalogcache.Registry {
 	p.watches = []*catalogcache.Watch{r.GetOrCreate("main", "app"), r.GetOrCreate("main", "locked").ForStandbys(), r.GetOrCreate("main", "locked")}
 	rows := fakecatalog.Rows{"F|1|0", "N|2200|public", "L|14|sql", "P|16384|enter|2200|14|f|f", "X|f|16384|7|16384|||SET app.tenant = 1", "Z|1500"}
 	c, cost, err := catalog.Fetch(rows, nil, catalog.FetchOptions{})
-	ticket, _ := p.watches[0].TryBeginFetch(time.Now(), "db1")
+	ticket, _ := p.watches[0].TryBeginFetch(time.Now(), catalogcache.Need{Host: "db1"})
 	ticket.Finish(time.Now(), c, cost, err)
-	ticket, _ = p.watches[1].TryBeginFetch(time.Now(), "db1")
+	ticket, _ = p.watches[1].TryBeginFetch(time.Now(), catalogcache.Need{Host: "db1"})
 	ticket.Finish(time.Now(), nil, 0, errors.New("permission denied for table pg_proc"))
 	return r
 }

@@ -67,6 +67,10 @@ func (b *Backend) countPassingAnswers(answers conversation.Answers, wanted gateR
 		inForce &= abortReadRule | standbyErrorRule | shutdownErrorRule
 		passing = 1
 	}
+	if b.conversation.AwaitsTrailer() { // The rules must not take the trailer's answers for the client's.
+		answers = answers.UpToFirstReady()
+		passing = min(passing, len(answers))
+	}
 	for inForce != 0 && passing > 0 && b.holding.client != nil {
 		rule := gateRules(1) << bits.TrailingZeros8(uint8(inForce))
 		inForce &^= rule

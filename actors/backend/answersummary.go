@@ -23,6 +23,8 @@ type AnswerSummary struct {
 	// CommitWithheld says that a statement may have committed in spite of an Interrupt, so its answer is withheld (hidecommitaftercancel.go). The
 	// holder must give up the backend without that answer.
 	CommitWithheld bool
+	// GuardAnswered says that the server has answered a run of Backend.Guard. The call has no other news.
+	GuardAnswered bool
 
 	// The other fields come from command tags.
 

@@ -15,9 +15,10 @@
 // server sends in the conversation, and hands it to the holder. The holder writes to the server with Write. Both run on the loop's
 // thread, one at a time.
 //
-// The Backend itself keeps the socket, the phase, the conversation and the proof. Four parts own the rest, and each states its invariant:
+// The Backend itself keeps the socket, the phase, the conversation and the proof. Five parts own the rest, and each states its invariant:
 //
 //	Session    serversession.State   what one client leaves in the server's session for the next
+//	Guard      codeguard.Guard       code that the server has run, and Fencepost has not seen yet
 //	Cleaner    cleanup.Cleaner       the way back into the pool after a client has left
 //	Cancels    CancelSender          cancels, which must not reach the next client
 //	Receipts   receipt.Exchanger     the transaction IDs for resolve_commits
@@ -34,6 +35,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/actors/backend/cleanup"
+	"fencepost/actors/backend/codeguard"
 	"fencepost/actors/backend/prepared"
 	"fencepost/actors/backend/receipt"
 	"fencepost/actors/backend/serversession"
@@ -93,11 +95,15 @@ type Backend struct {
 	// Session is the state that the server's session keeps from one client to the next.
 	Session    serversession.State
 	statements prepared.Cache // prepared on the server under names of ours
+	// Guard finds out whether the server process may have run code that the catalog lacks.
+	Guard codeguard.Guard
 
 	// These follow the server's bytes (stream.go).
 	conversation conversation.Conversation
 	spareAnswers conversation.Answers
 	prelude      runningPrelude
+	// answerAwaitsGuard is set while a client's last answer is in the socket's stash, until the guard's answer arrives.
+	answerAwaitsGuard bool
 	// lastCode and saidFatal are what the server has said about its own end. See LastCode and Farewell.
 	lastCode  string
 	saidFatal bool
@@ -158,6 +164,7 @@ func (b *Backend) bindToLoop() {
 		Session:      &b.Session,
 		Receipts:     &b.Receipts,
 	})
+	b.Guard.Clock = b.clock
 	b.alarm.Fire = func() { b.mb.Run(b.wakeHolder) }
 	b.inUse.Fire = b.markUnusedIfIdle
 }

@@ -133,7 +133,8 @@ func (b *Backend) EndLease(leftovers StateLeftByHolder) {
 	}
 	if b.phase == held {
 		b.phase = left // The backend needs a cleanup, unless nothing is under way and the server has not announced the end of the connection.
-		if b.conversation.Idle() && b.conversation.AtMessageBoundary() && b.lastCode == "" {
+		isAtRest := b.conversation.Idle() && b.conversation.AtMessageBoundary() && !b.conversation.AwaitsTrailer()
+		if isAtRest && b.lastCode == "" {
 			b.becomeIdle()
 		}
 		b.idleSince = b.clock.Now()
@@ -201,7 +202,10 @@ func (b *Backend) ResumeHeldTraffic() {
 // A pause may also send a commit that was waiting for its receipt (see receipt.Exchanger.CommitWithoutReceipt).
 func (b *Backend) SetHolderReady(canTakeMore bool) {
 	answerWaits := b.promotion.electionTimer.Armed() || b.holding.confirmation.isHeld
-	if (canTakeMore || b.ReadAbortCause() != 0) && !answerWaits {
+	// A client that is slow to read its last answer must not keep the connection for that.
+	awaitsOnlyTrailer := b.conversation.AwaitsTrailer() && b.conversation.IsBetweenRequests()
+	mayRead := canTakeMore || awaitsOnlyTrailer || b.ReadAbortCause() != 0
+	if mayRead && !answerWaits {
 		b.conn.Resume()
 	} else {
 		if b.phase != gone && !b.PreludeMayStillFail() {

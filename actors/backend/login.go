@@ -77,6 +77,8 @@ type Target struct {
 	Catalog *catalogcache.Watch
 	// SamplesFunctions says that the pool's sessions use the catalog, so that the login should give it hints.
 	SamplesFunctions bool
+	// IsGuarded says that the pool's sessions use Backend.Guard, which the login must start.
+	IsGuarded bool
 
 	// triesIdentity asks for Login.identity. Unlike with Identify, the login succeeds without it.
 	triesIdentity bool
@@ -100,6 +102,9 @@ type Login struct {
 	Triggered StateLeftByLoginTriggers
 	left      map[string]string // the settings that connect_query left
 	identity  *role.Identity    // see Target.triesIdentity; nil if the server has not told it
+
+	// GuardRows are the rows of codeguard.LoginQuery, if Target.IsGuarded is set.
+	GuardRows [][][]byte
 
 	// Serializable says that the session's transactions were SERIALIZABLE by default at login, which a standby refuses.
 	Serializable bool
@@ -277,6 +282,10 @@ func prepare(ctx context.Context, c *pgconn.PgConn, t Target) (*Login, error) {
 			return serversession.LoginDefaults{SetByTriggers: found.triggerState.Settings}.IsSetByTrigger(name)
 		})
 	}
+	guardRows, err := queryGuard(ctx, c, t)
+	if err != nil {
+		return nil, err
+	}
 	var proof *Proof
 	var query string
 	if t.Identify {
@@ -305,7 +314,7 @@ func prepare(ctx context.Context, c *pgconn.PgConn, t Target) (*Login, error) {
 	}
 	return &Login{Conn: h.Conn, Params: h.ParameterStatuses, PID: h.PID, Secret: h.SecretKey, Proof: proof, Query: query, Warning: warning, left: left,
 		Origin: found.catalogInfo, Triggered: found.triggerState, Serializable: found.catalogInfo.DefaultsToSerializable,
-		identity: identity, keeper: t.TLS, serverName: t.Name, timeout: t.Timeout}, nil
+		GuardRows: guardRows, identity: identity, keeper: t.TLS, serverName: t.Name, timeout: t.Timeout}, nil
 }
 
 // dialFunc connects with t's socket options, and agrees on TLS.

@@ -23,6 +23,7 @@ func (b *Backend) initSessionState() {
 			HasRoleResetBug: hasRoleResetBug(login.Params["server_version"]),
 		},
 	})
+	b.Guard.Start(login.GuardRows, login.PID, MajorVersion(login.Params["server_version"]))
 }
 
 // roleResetFixedInMinor maps each major version of PostgreSQL to its minor release of November 2024, which fixed CVE-2024-10978.

@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"bytes"
 	"errors"
 	"io"
 
@@ -22,7 +23,10 @@ var (
 )
 
 // OnData implements eventloop.Handler.
-func (b *Backend) OnData(_ *eventloop.Conn, chunk []byte) {
+func (b *Backend) OnData(_ *eventloop.Conn, chunk []byte) { b.receiveChunk(chunk, true) }
+
+// receiveChunk takes the server's next bytes. expectsMore is false if the server has closed the connection.
+func (b *Backend) receiveChunk(chunk []byte, expectsMore bool) {
 	if b.Receipts.IsAbandoned() {
 		return
 	}
@@ -31,7 +35,13 @@ func (b *Backend) OnData(_ *eventloop.Conn, chunk []byte) {
 		rows = conversation.StreamPartialRows
 	}
 	answers, incomplete, err := b.conversation.SplitAnswers(b.spareAnswers, chunk, rows)
-	unread := b.receive(answers).TotalBytes() + len(incomplete)
+	// A client's last answer waits a few microseconds for the guard's. The connection is then back in the pool when the client goes on, so
+	// the pool need not open another one for the next request.
+	b.answerAwaitsGuard = expectsMore && b.phase == held && b.conversation.LacksOnlyTrailer(answers)
+	unread := len(chunk)
+	if !b.answerAwaitsGuard {
+		unread = b.receive(answers).TotalBytes() + len(incomplete)
+	}
 	b.spareAnswers = answers.EmptiedForReuse(chunk)
 	switch {
 	case b.phase == gone:
@@ -52,7 +62,10 @@ func (b *Backend) OnDrained(*eventloop.Conn) {
 }
 
 // OnClosed implements eventloop.Handler.
-func (b *Backend) OnClosed(_ *eventloop.Conn, err error) {
+func (b *Backend) OnClosed(c *eventloop.Conn, err error) {
+	if b.answerAwaitsGuard {
+		b.receiveChunk(bytes.Clone(c.Stashed()), false)
+	}
 	if errors.Is(err, io.EOF) {
 		err = errors.New("server closed the connection")
 	}
@@ -71,6 +84,8 @@ func (b *Backend) receive(answers conversation.Answers) (waiting conversation.An
 	for len(answers) > 0 && b.phase != gone {
 		var taken int
 		switch {
+		case b.conversation.IsTrailerNext():
+			taken = b.receiveInTrailer(answers[:1])
 		case !b.Receipts.IsUnderWay() || b.PreludeMayStillFail():
 			taken = b.deliver(answers, b.countPassingAnswers(answers, allGateRules))
 		case answers[0].IsContinuation: // The exchange has passed on the beginning of this message, and must see what follows it.

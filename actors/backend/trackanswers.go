@@ -129,6 +129,7 @@ func (b *Backend) onCommandComplete(body []byte, seen *AnswerSummary) {
 		seen.DeallocatedAllOrLoaded = true
 		seen.mustDeliverNow = true
 		b.Receipts.InvalidatePrepared()
+		b.Guard.InvalidatePrepared()
 	}
 }
 
@@ -189,7 +190,7 @@ func (b *Backend) onReadyForQuery(body []byte, seen *AnswerSummary) error {
 	seen.ReadyCount++
 	// The holder may give an idle connection back. Later answers, such as the error of a server that shuts down, are then not for its
 	// client.
-	seen.mustDeliverNow = b.conversation.Idle() || b.prelude.mutesParamStatus
+	seen.mustDeliverNow = b.conversation.Idle() || b.prelude.mutesParamStatus || b.conversation.IsTrailerNext()
 	return nil
 }
 

@@ -44,7 +44,7 @@ func TestEveryReadEndsItsTicket(t *testing.T) {
 		{"last", func() { try.Must(t, root.PoisonFuture(parent).Wait()) }, context.Canceled},
 	} {
 		registry := catalogcache.NewRegistry(time.Hour, zerolog.Nop())
-		ticket, _ := registry.GetOrCreate("main", c.database).TryBeginFetch(time.Now(), "db1")
+		ticket, _ := registry.GetOrCreate("main", c.database).TryBeginFetch(time.Now(), catalogcache.Need{Host: "db1"})
 		root.Send(parent, &ReadRequest{Ticket: ticket, Server: backend.Target{Database: c.database}})
 		c.end()
 		poll.Await(t, c.database, func() bool { return registry.FailedFetches.Load() == 1 })
@@ -63,7 +63,7 @@ func TestReadEndsWithItsLane(t *testing.T) {
 		silentLane := root.Spawn(actor.PropsFromFunc(func(actor.Context) {}))
 		for _, state := range []string{"stopping", "gone"} {
 			registry := catalogcache.NewRegistry(time.Hour, zerolog.Nop())
-			ticket, _ := registry.GetOrCreate("main", "app").TryBeginFetch(time.Now(), "db1")
+			ticket, _ := registry.GetOrCreate("main", "app").TryBeginFetch(time.Now(), catalogcache.Need{Host: "db1"})
 			root.Send(parent, &ReadRequest{Ticket: ticket, Pool: PoolRef{Lane: silentLane, Loop: loops.Loop(0)}, MustBorrow: true})
 			synctest.Wait()
 			root.Stop(silentLane)

@@ -13,6 +13,7 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/internal/auth"
 	"fencepost/internal/catalog"
+	"fencepost/internal/catalog/catalogcache"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/sideconn"
 )
@@ -41,7 +42,7 @@ func (r *reader) Receive(self actor.Context) {
 	r.read(self)
 	// If the watch has postponed the next read, a session or a lane requests it later. They know whether this is still the right server.
 	if catalogWatch := r.Ticket.Watch(); catalogWatch.SawDDLDuringLastFetch() && r.ctx.Err() == nil {
-		if ticket, isDue := catalogWatch.TryBeginFetch(time.Now(), r.Server.Host); isDue {
+		if ticket, isDue := catalogWatch.TryBeginFetch(time.Now(), catalogcache.Need{Host: r.Server.Host}); isDue {
 			next := r.ReadRequest
 			next.Ticket = ticket
 			self.Send(self.Parent(), &next)

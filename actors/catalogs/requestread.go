@@ -10,7 +10,7 @@ import (
 // from.Loop.
 func RequestReadIfDue(root *actor.RootContext, catalogs *actor.PID, from lane.CatalogReadRequest) {
 	b, spec := from.Backend, from.Spec
-	ticket, isAllowed := from.Watch.TryBeginFetch(from.Loop.Clock().Now().ToTime(), b.Host())
+	ticket, isAllowed := from.Watch.TryBeginFetch(from.Loop.Clock().Now().ToTime(), b.CatalogNeed())
 	if !isAllowed {
 		return
 	}

@@ -98,14 +98,13 @@ func (f *Frontend) finishTransaction() {
 	if l.MayDeferQueriesUntilBind() && l.standbyRead == nil && l.KeepBackendForUnnamedBind() { // a read's connection to a standby is never kept
 		return
 	}
-	if restoresFirst := l.ReviewLateDiscoveredCode(); restoresFirst && f.tryRestoreInheritedSetting() {
+	if l.SendGuardIfDue() {
+		f.awaitGuard()
 		return
 	}
+	l.ApplyGuardVerdict()
 	if l.NeedsInspection() {
 		f.inspect()
-		return
-	}
-	if l.Backend.Session.HasInheritedSettings() && f.tryRestoreInheritedSetting() {
 		return
 	}
 	if l.LacksStartupSettings && (session.KeepsBackendBetweenTxns() || l.sequenceHold.IsActiveOrPending()) {
@@ -217,8 +216,7 @@ func (f *Frontend) discardBackend() {
 }
 
 // OnWakeTimer implements backend.WakeableHolder. It is called when the time for keeping the connection after a nextval() (lastval_wait) or
-// for a Bind of the unnamed statement may be over, or when the time to find out a commit's outcome has run out. The lane also wakes a
-// pinned client when the catalog shows new code in the database.
+// for a Bind of the unnamed statement may be over, or when the time to find out a commit's outcome has run out.
 func (f *Frontend) OnWakeTimer() {
 	if hold := f.lease.sequenceHold; hold != nil {
 		hold.Expire()

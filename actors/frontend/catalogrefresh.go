@@ -11,18 +11,8 @@ import (
 // requestCatalogIfDue requests a background read of the catalog on the lease's server, if a read is due.
 func (f *Frontend) requestCatalogIfDue() {
 	l := f.lease
-	if catalogWatch := l.CatalogWatch(); l.LooksUpSideEffects() && catalogWatch.IsFetchDue(f.Now()) {
+	if catalogWatch := l.CatalogWatch(); l.LooksUpSideEffects() && catalogWatch.IsFetchDueFor(f.Now(), l.Backend.CatalogNeed()) {
 		source := lane.CatalogReadRequest{Watch: catalogWatch, Backend: l.Backend, Spec: f.Route.Spec, Lane: f.lane.PID, Loop: f.Loop}
 		catalogs.RequestReadIfDue(f.Root, f.Deps.Catalogs, source)
 	}
-}
-
-// tryRestoreInheritedSetting sends the next query that restores a setting, and reports whether there was one. An earlier client may have
-// changed such a setting through code that was not in the catalog yet.
-func (f *Frontend) tryRestoreInheritedSetting() bool {
-	q := f.lease.NextInheritedSettingRestoreQuery()
-	if q != nil {
-		f.runFeatureQuery(q, (*Frontend).resumeAfterInternalQuery)
-	}
-	return q != nil
 }

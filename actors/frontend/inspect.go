@@ -8,9 +8,19 @@ import (
 
 // This file runs the queries that find out and put right what a transaction has left in its session.
 
+// awaitGuard waits for the server's answer to the guard. The client is not read meanwhile, because its next request would otherwise keep
+// the connection from the clients that wait for one.
+func (f *Frontend) awaitGuard() {
+	l := f.lease
+	l.guardQuery = relay.InternalQuery{Purpose: l.PurposeAfterAnswer(), MaxResultBytes: relay.MaxInternalResultBytes}
+	l.guardWait = runningInternalQuery{InternalQuery: &l.guardQuery, onAnswered: func(f *Frontend, _ []byte) { f.resumeAfterInternalQuery() }}
+	f.sendInternalQuery(&l.guardWait)
+}
+
 // inspect sends the inspection that NeedsInspection has found due.
 func (f *Frontend) inspect() {
 	f.Stats.Inspections++
+	f.requestCatalogIfDue() // A catalog that is current may spare the next transactions their inspection.
 	f.runInternalQuery(f.lease.InspectionQuery(), (*Frontend).inspected)
 }
 

@@ -94,7 +94,7 @@ func (f *Frontend) collectInternalQueryAnswers(answers conversation.Answers) {
 		f.relayReplayed()
 	}
 	isStillAsked := f.ownQuery == q && !q.isAnswered()
-	hasAllAnswers := f.lease.Server.IsBetweenRequests() && b.AtBoundary()
+	hasAllAnswers := l.Server.IsBetweenRequests() && b.AtBoundary() && !l.Server.AwaitsTrailer()
 	// LISTEN channels must not be handed over from a connection whose server has announced that it will close it.
 	isDying := q.Purpose == relay.ListenHandover && b.LastCode() != ""
 	if !isStillAsked || !hasAllAnswers || isDying {

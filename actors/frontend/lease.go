@@ -28,6 +28,9 @@ type lease struct {
 		receipts   receipts.Collector
 		reuse      autoprepare.ParseTracker
 	}
+	// guardWait and guardQuery are memory for awaitGuard, for the same reason.
+	guardWait  runningInternalQuery
+	guardQuery relay.InternalQuery
 }
 
 // leaseState is the part of a lease that package relay does not see. It is zeroed for each new lease.
@@ -107,7 +110,8 @@ func (l *lease) continuesAfterTransaction() bool {
 func (f *Frontend) checkIn(condition pool.Condition) {
 	b := f.lease.Backend
 	f.LogDebugStep(b, "client returned its server connection")
-	if condition == pool.Clean && b.Session.MayBeListening() {
+	needsCleanup := f.lease.AbandonGuard() || b.Session.MayBeListening()
+	if condition == pool.Clean && needsCleanup {
 		condition = pool.Dirty
 	}
 	f.lease.RecordEffectsBeforeCheckin()

@@ -26,6 +26,8 @@ func (f *Frontend) ServerData(answers conversation.Answers, seen backend.AnswerS
 		f.retryAfterFailedPrelude(pool.Dirty)
 	case f.phase == phase.Asking:
 		f.collectInternalQueryAnswers(answers)
+	case seen.GuardAnswered:
+		f.advanceAfterAnswer()
 	case l.autoPrepare.AwaitsFirstAnswer():
 		f.onAutoPreparedAnswers(answers, &seen)
 	default:

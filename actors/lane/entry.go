@@ -163,6 +163,7 @@ func (e *entry) target() backend.Target {
 	hp, l := e.hp, e.hp.lane
 	target := hp.loginTarget()
 	target.Connect, target.Catalog, target.SamplesFunctions = l.spec.Connect, l.spec.Catalog, l.spec.SamplesFunctions
+	target.IsGuarded = l.spec.IsGuarded
 	target.Need, target.PresentSource = hp.loginPurpose(), e.currentPasswordSource()
 	if e.wantedKeepalives {
 		target.Keepalives = &l.keepalives

@@ -9,9 +9,8 @@ import (
 	"fencepost/internal/eventloop"
 )
 
-// Normally sessions request reads of the catalog. They also clean up after code that a read shows to be new, such as a replaced function,
-// and that their connection may have run (actors/backend/serversession/externalddlleftovers.go). This file does both for inactive
-// connections. Otherwise a lock that the new code has taken would block other sessions until the connection's next client comes.
+// Normally sessions request reads of the catalog. This file requests them for inactive connections, so that the next client finds a current
+// catalog.
 
 // CatalogReadRequest is a request by a lane or a session to read a database's catalog. It names a connection, on whose server the catalog
 // is to be read. It may be used only on the event loop in its field Loop.
@@ -23,43 +22,33 @@ type CatalogReadRequest struct {
 	Loop    eventloop.Loop
 }
 
-func (hp *hostPool) tickExternalDDL() {
+func (hp *hostPool) tickCatalog() {
 	if hp.lane.spec.Catalog == nil {
 		return
 	}
-	var mayHoldLocks []*entry
 	hp.entries(func(e *entry) {
-		isIdle := e.slot.State() == pool.Idle
-		if !isIdle && !e.held() {
-			return
-		}
-		catalogWatch := hp.lane.spec.Catalog
-		if !e.b.Writes() {
-			catalogWatch = catalogWatch.ForStandbys()
-		}
-		e.readCatalogAfterUse(catalogWatch)
-		switch {
-		case isIdle:
-			e.b.Session.AddExternalDDLLeftovers(catalogWatch)
-			if e.b.Session.MayHoldUntrackedLocks() {
-				mayHoldLocks = append(mayHoldLocks, e)
-			}
-		case e.b.PinReasons() != 0 && e.b.Conversation().Idle() && e.b.Session.HasUnappliedExternalDDL(catalogWatch):
-			e.b.WakeHolderAfter(0)
+		if e.slot.State() == pool.Idle || e.held() {
+			e.readCatalogAfterUse()
 		}
 	})
-	for _, e := range mayHoldLocks {
-		hp.step(pool.Retire{Slot: e.slot})
-	}
 }
 
-// readCatalogAfterUse requests one more read of the database's catalog for a connection that clients have stopped using. It does so if the
-// connection's statements call for a refresh, or if DDL ran during the last read, as in a long migration. It requests none after a failed
-// read, because then only clients trigger reads.
-func (e *entry) readCatalogAfterUse(w *catalogcache.Watch) {
-	l := e.hp.lane
+// readCatalogAfterUse requests a read of the database's catalog for a connection that clients have used. It does so if the connection may
+// have run newer code, or if DDL ran during the last read, as in a long migration. It requests none after a failed read, because then only
+// clients trigger reads.
+func (e *entry) readCatalogAfterUse() {
+	l, need := e.hp.lane, e.b.CatalogNeed()
+	w := l.spec.Catalog
+	if !e.b.Writes() {
+		w = w.ForStandbys()
+	}
 	mayConnect := l.deps.ReadCatalog != nil && !l.paused && !l.draining && !e.slot.Retiring()
-	if mayConnect && w.IsFetchDue(l.now()) && (e.b.Session.NeedsCatalogRefresh(w) || w.SawDDLDuringLastFetch()) && !w.LastFetchFailed() {
+	if !mayConnect || !w.IsFetchDueFor(l.now(), need) || w.LastFetchFailed() {
+		return
+	}
+	met, _ := w.CatalogFor(need)
+	mayHaveRunNewCode := met == nil && need.Since != 0 && e.b.Session.LastClient() != 0
+	if mayHaveRunNewCode || w.SawDDLDuringLastFetch() {
 		l.deps.ReadCatalog(CatalogReadRequest{Watch: w, Backend: e.b, Spec: l.spec, Lane: l.self, Loop: l.loop})
 	}
 }

@@ -213,6 +213,7 @@ func (b *graphBuilder) addType(r resultRow) {
 	if base == 0 && b.plainRowTypes[element] {
 		return
 	}
+	b.c.hasDomains = b.c.hasDomains || base != 0
 	index := b.internName(r.unescaped(2))
 	b.types[o.oid] = qualifiedName{r.oid(3), index}
 	name := b.identifiers.at(index)

@@ -85,6 +85,7 @@ type Catalog struct {
 	typeEffects        map[uint32]int32
 	userSettable       map[string]bool // by name, whether a setting that the server lists may be set without a privilege
 	hasCachedSequences bool
+	hasDomains         bool
 	statefulCode       []StatefulCode
 	functionCount      int
 	standbySafety      *standbySafety // nil unless the catalog was fetched with ForStandbyReads
@@ -99,6 +100,9 @@ type Catalog struct {
 // InstanceID identifies a Catalog, so that a cached result can say which catalog it came from. Catalogs that Fetch returns have the same
 // InstanceID only if they differ in nothing but LoginSettingsDigest. Keeping an InstanceID does not keep the Catalog's memory alive.
 type InstanceID *byte
+
+// HasDomains reports whether the database has a domain that is not built in. It is false for a nil Catalog.
+func (c *Catalog) HasDomains() bool { return c != nil && c.hasDomains }
 
 // InstanceID is nil for a nil Catalog.
 func (c *Catalog) InstanceID() InstanceID {

@@ -10,8 +10,7 @@ type EffectFlags uint64
 
 // The effects.
 const (
-	// CallsUserFunction says that a function in SQL or a procedural language runs, which is user-defined and belongs to no extension. Even
-	// a harmless function may have been replaced since the catalog was fetched.
+	// CallsUserFunction says that a function in SQL or a procedural language runs, which is user-defined and belongs to no extension.
 	CallsUserFunction EffectFlags = 1 << iota
 	// SetsNamedSettings says that the settings in SideEffects.ChangedSettings may change for the session. They are all settings that any
 	// user may set, which includes "role".

@@ -183,12 +183,13 @@ type SessionIsolation string
 
 // The answers.
 const (
-	IsolateAuto   SessionIsolation = "auto"   // where the catalog says that it can have left something
-	IsolateAlways SessionIsolation = "always" // after every transaction
-	IsolateText   SessionIsolation = "text"   // where the client's own text shows it
+	IsolateAuto    SessionIsolation = "auto"    // where the catalog or the guard says that it can have left something
+	IsolateCatalog SessionIsolation = "catalog" // where the catalog says so
+	IsolateAlways  SessionIsolation = "always"  // after every transaction
+	IsolateText    SessionIsolation = "text"    // where the client's own text shows it
 )
 
-func (SessionIsolation) words() []string { return []string{"auto", "always", "text"} }
+func (SessionIsolation) words() []string { return []string{"auto", "catalog", "always", "text"} }
 
 // choice is a type whose values are a closed set of words.
 type choice interface{ words() []string }

@@ -135,9 +135,10 @@ type Fencepost struct {
 	DeferBegin bool `key:"defer_begin" default:"false" reload:"yes" compare:"none"`
 	// When Fencepost checks and resets a server session, so that state from triggers and functions does not reach the next
 	// client. It applies in transaction and statement mode. "auto" skips the check when the catalog shows that the statements
-	// cannot change the session. "always" checks after every transaction. "text" checks only when the client's own SQL changes
-	// the session, and never reads the catalog. With "text", state from triggers and functions reaches the next client, as in
-	// PgBouncer. See docs/session-state.md.
+	// cannot change the session, and a small query behind the transaction shows that the server has run no newer code.
+	// "catalog" leaves out that query, and is safe only if all DDL goes through Fencepost. "always" checks after every
+	// transaction. "text" checks only when the client's own SQL changes the session, and never reads the catalog. With "text",
+	// state from triggers and functions reaches the next client, as in PgBouncer. See docs/session-state.md.
 	SessionIsolation SessionIsolation `key:"session_isolation" default:"auto" reload:"yes" compare:"behaviour"`
 	// How often Fencepost checks a database's catalog for DDL that did not pass through this process. It lengthens the interval
 	// if the checks would use more than 1% of a server core. SHOW CATALOG has the actual interval.

@@ -52,6 +52,16 @@ func (answers Answers) TotalBytes() (bytes int) {
 	return bytes
 }
 
+// UpToFirstReady returns the answers up to and including the first ReadyForQuery, or all answers if there is none.
+func (answers Answers) UpToFirstReady() Answers {
+	for i := range answers {
+		if answers[i].Type == wire.MsgReadyForQuery {
+			return answers[:i+1]
+		}
+	}
+	return answers
+}
+
 // AppendTo appends the bytes of all answers to out.
 func (answers Answers) AppendTo(out []byte) []byte {
 	for i := range answers {

@@ -33,6 +33,8 @@ import (
 type Conversation struct {
 	pending pendingQueue
 	stream  streamProgress
+	// trailers are the unanswered trailers, the oldest first.
+	trailers []trailer
 	protocolState
 }
 
@@ -82,7 +84,7 @@ var (
 	earlyCopyEnd  = PendingMessage{Type: wire.MsgCopyDone}
 )
 
-// Reset clears the protocol state and the pending messages. The connection must be idle.
+// Reset clears the protocol state and the pending messages. The connection must be idle, and must await no trailer.
 func (c *Conversation) Reset() {
 	c.pending.reset()
 	c.protocolState = protocolState{}

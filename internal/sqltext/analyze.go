@@ -122,6 +122,10 @@ func (r *analyzer) analyzeStatements() Facts {
 		one := classifyStatement(r.Lexer, head)
 		if f.StatementCount > 0 {
 			one.Traits &^= StartsByEndingTxn | RollsBackToSavepoint
+			f.Traits &^= FinishesByEndingTxn
+			if one.Kind == KindCommit || one.Kind == KindRollback {
+				one.Traits |= FinishesByEndingTxn
+			}
 		}
 		if followsCommit := f.TxnEffect == MayCommit; followsCommit || !one.Has(SingleDML) && mayCommitPartway(r.Lexer, head) {
 			one.Traits |= MayCommitPartway
@@ -191,7 +195,7 @@ func worstCaseFacts(f Facts, text []byte) Facts {
 	if !isSingleStatement(text) || f.TxnEffect != StaysInTxn || f.Kind == KindBegin {
 		f.Kind = KindUnknown
 		f.TxnEffect = MayCommit
-		f.Traits = f.Traits &^ (SingleDML | FetchOrExecute)
+		f.Traits = f.Traits &^ (SingleDML | FetchOrExecute | FinishesByEndingTxn)
 	}
 	if !f.Has(SingleDML) || f.Kind == KindSelect && containsFourLetters(text, "into") {
 		f.Traits |= MayChangeCatalog
@@ -217,7 +221,7 @@ func classifyStatement(l Lexer, head Token) Facts {
 	case "insert", "update", "delete", "merge":
 		f.Traits = SingleDML | WritesRows
 	case "copy":
-		f.Traits = WritesRows
+		f.Traits = WritesRows | HasCopy
 	case "show":
 		f.Kind = KindShow
 	case "set", "reset", "discard":

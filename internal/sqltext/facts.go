@@ -138,6 +138,10 @@ const (
 	// MayCommitPartway means that, outside a transaction block, the text may commit a part of its work. A cancel can then leave the work
 	// half done.
 	MayCommitPartway
+	// HasCopy means that a statement begins with COPY.
+	HasCopy
+	// FinishesByEndingTxn means that the last of several statements is a COMMIT or ROLLBACK that begins no further transaction.
+	FinishesByEndingTxn
 )
 
 // TargetOption is the startup option by which a client asks for another kind of server than its database is configured for. PgDogRoleOption

@@ -14,6 +14,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"fencepost/actors/backend/codeguard"
 	"fencepost/internal/catalog"
 	"fencepost/internal/wire"
 	"fencepost/soak/rig/try"
@@ -154,7 +155,7 @@ func aboutCatalog(sql string) (p []byte) {
 		for _, row := range catalog.EmptyDatabaseRows() {
 			p = try.Get((&pgproto3.DataRow{Values: row}).Encode(p))
 		}
-	case sql != catalog.LoginStateQuery+"\x00":
+	case sql != catalog.LoginStateQuery+"\x00" && sql != codeguard.LoginQuery(false)+"\x00":
 		return nil
 	}
 	return slices.Concat(p, Complete, Ready)

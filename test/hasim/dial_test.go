@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/actors/backend"
+	"fencepost/actors/backend/codeguard"
 	"fencepost/internal/role"
 	"fencepost/internal/wire"
 )
@@ -63,6 +64,9 @@ func login(c net.Conn, t backend.Target) (*backend.Login, error) {
 	}
 	if f.ReadBufferLen() != 0 {
 		return nil, errors.New("the server is not idle after login")
+	}
+	if t.IsGuarded {
+		l.GuardRows, _ = codeguard.QuietRows(codeguard.LoginQuery(false), l.PID, new(int))
 	}
 	l.Proof = &backend.Proof{Identity: id, Asked: asked, Answered: time.Now()}
 	return l, nil

@@ -131,7 +131,7 @@ func (p *plan) lists(s *server) bool {
 func (p *plan) named() bool { return p.full[0].Addr[0] == 'd' }
 
 func (p *plan) spec(sh *shard.Shard) *lane.PoolSpec {
-	return &lane.PoolSpec{Shard: sh, Size: p.size, DBName: "db", Source: auth.NewCredentials("", ""), Dial: p.dial, WaitLimit: p.wait, Fence: p.fence, Mode: "simulated", Session: p.mode == shared.SessionMode,
+	return &lane.PoolSpec{Shard: sh, Size: p.size, DBName: "db", Source: auth.NewCredentials("", ""), Dial: p.dial, WaitLimit: p.wait, Fence: p.fence, Mode: "simulated", IsGuarded: true, Session: p.mode == shared.SessionMode,
 		Limits: pool.Config{MinSize: p.min, RetryMax: time.Second, Concurrency: p.conc, PoolSize: p.size, IdleTimeout: 5 * time.Second}}
 }
 

@@ -194,8 +194,8 @@ func (c *Cleaner) takeNextStep() {
 		c.stepTimer.Set(r.cancelTimeout)
 	}
 	switch {
-	case !server.AtMessageBoundary():
-		// The rest of a message is still to come.
+	case !server.AtMessageBoundary(), server.AwaitsTrailer():
+		// The rest of a message, or the answer to the guard, is still to come.
 	case r.closesAfterDrain:
 		connection.Close(errors.New("the request of its disconnected client has ended"), true)
 	case c.deps.Cancels.HasUnconfirmedCancel():

@@ -30,12 +30,17 @@ func (r Leftovers) Has(kinds Leftovers) bool { return r&kinds != 0 }
 // LastClient returns the ID that was last passed to ChangeClient.
 func (s *State) LastClient() uint64 { return s.lastClient }
 
+// HasServedOthersThan reports whether any other client has ever used the session.
+func (s *State) HasServedOthersThan(id uint64) bool {
+	return s.hadSeveralClients || s.lastClient != 0 && s.lastClient != id
+}
+
 // ChangeClient notes that a different client begins to use the session. All existing leftovers become EarlierClientLeftovers.
 func (s *State) ChangeClient(id uint64) {
+	s.hadSeveralClients = s.HasServedOthersThan(id)
 	s.lastClient = id
 	s.earlierClientLeftovers |= s.lastClientLeftovers
 	s.lastClientLeftovers = 0
-	s.ddlExposure.changeClient()
 }
 
 // NoteLeftovers notes the state that the LastClient leaves at the end of a lease. needsReset says that the session has more state than
@@ -55,7 +60,12 @@ func (s *State) EarlierClientLeftovers() Leftovers { return s.earlierClientLefto
 func (s *State) AddEarlierClientLeftovers(r Leftovers) { s.earlierClientLeftovers |= r }
 
 // NoteEarlierLeftoversRemoved notes that the given kinds of earlier clients' leftover state are gone from the session.
-func (s *State) NoteEarlierLeftoversRemoved(removed Leftovers) {
-	s.earlierClientLeftovers &^= removed
-	s.ddlExposure.noteRemoved(removed)
+func (s *State) NoteEarlierLeftoversRemoved(removed Leftovers) { s.earlierClientLeftovers &^= removed }
+
+// LeftoversOfUnknownCode returns the state that is removed before each new client, if nothing shows which code the session has run.
+func (s *State) LeftoversOfUnknownCode() Leftovers {
+	if s.resetConstraints.HasConnectQuery { // The objects and locks of connect_query must stay.
+		return UntrackedSettings
+	}
+	return UntrackedSettings | UntrackedObjects | UntrackedLocks
 }

@@ -20,7 +20,6 @@
 //   - All clients share the LoginDefaults, the objects of connect_query, and the statements that package prepared has named.
 //   - No reset undoes the size in TempBuffers.
 //   - SequenceValues stay until a request may read them.
-//   - Code from DDL that has bypassed Fencepost can leave any state unnoticed, until the catalog has been read again (externalddlleftovers.go).
 //   - docs/limits.md lists the state that Fencepost cannot see at all.
 package serversession
 
@@ -56,7 +55,7 @@ type State struct {
 	// lastClient has left lastClientLeftovers, and the clients before it have left earlierClientLeftovers.
 	lastClient                                  uint64
 	lastClientLeftovers, earlierClientLeftovers Leftovers
-	ddlExposure                                 externalDDLExposure // externalddlleftovers.go
+	hadSeveralClients bool
 	// listens is set if the session may listen to channels. The next cleanup stops the listening.
 	listens bool
 	// needsReset is set if the session has more state than this struct describes. The next cleanup resets the session.

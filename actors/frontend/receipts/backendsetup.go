@@ -42,7 +42,8 @@ func NextSetupQuery(l *relay.Lease, warnings *loglimit.Limiter) (next *relay.Int
 // mayPrepareReceipt reports whether the receipt query may be a prepared statement. That is safe only if Fencepost would notice a function
 // that deallocates statements.
 func mayPrepareReceipt(l *relay.Lease) bool {
-	return !l.Session.InSessionMode && l.Route.SessionIsolation == shared.IsolateAuto
+	trustsCatalog := l.Route.SessionIsolation == shared.IsolateAuto || l.Route.SessionIsolation == shared.IsolateByCatalog
+	return !l.Session.InSessionMode && trustsCatalog
 }
 
 func prepareReceiptQuery(b *backend.Backend) *relay.InternalQuery {

@@ -100,8 +100,10 @@ func (t *Collector) CheckMessage(r *relay.ChunkForwarder, m request.Message) *pg
 }
 
 // BlocksClientInput implements relay.Feature. It is true while the client's next request is a write that must wait until the client has
-// read its earlier answers.
-func (t *Collector) BlocksClientInput(bool) bool { return t.awaitsSlowClient && t.Conn.Queued() > 0 }
+// read its earlier answers. It is also true while the guard is unanswered, because an exchange would take the guard's answers for its own.
+func (t *Collector) BlocksClientInput(bool) bool {
+	return t.awaitsSlowClient && t.Conn.Queued() > 0 || t.Server.AwaitsTrailer()
+}
 
 // ForbidsAutoPrepare reports whether the statement in parse may need a receipt. Package autoprepare must then not leave out that Parse.
 func (t *Collector) ForbidsAutoPrepare(r *relay.ChunkForwarder, parse request.Message) bool {

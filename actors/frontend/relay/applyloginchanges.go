@@ -84,21 +84,12 @@ func (l *Lease) publishLoginChanges(seen *backend.AnswerSummary) {
 // IsBackendUnfitForClient reports whether a connection must be closed instead of serving the client. That is the case if:
 //
 //   - a new login would begin with other defaults than this connection did,
-//   - another client may have left state that no reset removes, or
+//   - another client may have left state that no reset removes, perhaps through code that the catalog has shown only later, or
 //   - applying the client's settings takes a reset, which would remove the state that login triggers have created.
-//
-// Before the last two checks, it updates the connection's leftover state from the catalog.
 func IsBackendUnfitForClient(c *client.Client, s *client.SessionState, b *backend.Backend) bool {
 	catalogWatch := c.Route.CatalogWatchFor(b)
-	if b.HasStaleLoginDefaults(catalogWatch) {
+	if b.HasStaleLoginDefaults(catalogWatch) || b.MayHaveUnnoticedHiddenState(catalogWatch, c.ID) {
 		return true
-	}
-	if catalogWatch != nil && catalogWatch.CurrentCatalog(c.Now()) == nil {
-		b.Session.AssumeUnknownCodeRan(catalogWatch, s.WasLastUserOf(c, b))
-	}
-	// This check comes second, so that a catalog which arrives between the two checks is not missed by both.
-	if b.Session.HasUnappliedExternalDDL(catalogWatch) {
-		b.Session.AddExternalDDLLeftovers(catalogWatch)
 	}
 	foreign := b.Session.EarlierClientLeftovers()
 	if !s.WasLastUserOf(c, b) {

@@ -7,6 +7,7 @@ import (
 	"fencepost/actors/frontend/shared"
 	"fencepost/internal/catalog"
 	"fencepost/internal/catalog/catalogcache"
+	"fencepost/internal/monotime"
 	"fencepost/internal/sqltext"
 )
 
@@ -30,14 +31,33 @@ func (l *Lease) CurrentCatalog() CatalogSnapshot {
 		return CatalogSnapshot{Catalog: catalog.AssumeHarmless, IsTrusted: true}
 	}
 	catalogWatch := l.CatalogWatch()
-	current := catalogWatch.CurrentCatalog(l.Now())
+	current, completeUntil := l.currentCatalogIn(catalogWatch)
 	if current == nil {
 		return CatalogSnapshot{Catalog: cmp.Or(catalogWatch.LatestCatalog(), catalog.NotLoaded), IsOutdated: true}
 	}
 	// A transaction that has run DDL sees code that is in no catalog yet. The catalog stays trusted after a call of a function that merely
 	// has DDL in its body, because most calls of such a function do not run the DDL.
 	seesOwnDDL := l.DDL.certainty == certainDDL
-	return CatalogSnapshot{Catalog: current, IsTrusted: !seesOwnDDL && l.Route.SessionIsolation != shared.IsolateAlways, IsOutdated: seesOwnDDL}
+	isTrusted := !seesOwnDDL && l.Route.SessionIsolation != shared.IsolateAlways
+	if isTrusted {
+		l.guard.noteTrustedCatalog(completeUntil)
+	}
+	return CatalogSnapshot{Catalog: current, IsTrusted: isTrusted, IsOutdated: seesOwnDDL}
+}
+
+// currentCatalogIn returns the latest catalog, or nil if it may lack code that the connection can run. A catalog expires by age only where
+// DDL may bypass Fencepost and no guard would show that.
+func (l *Lease) currentCatalogIn(w *catalogcache.Watch) (_ *catalog.Catalog, completeUntil monotime.Time) {
+	expires := !l.usesGuard() && l.Route.SessionIsolation != shared.IsolateByCatalog
+	if expires && w.CurrentCatalog(l.Now()) == nil {
+		return nil, 0
+	}
+	return w.CatalogFor(l.Backend.CatalogNeed())
+}
+
+// LooksUpSideEffects reports whether the side effects of the client's statements are looked up in the database's catalog.
+func (l *Lease) LooksUpSideEffects() bool {
+	return l.Mode != shared.SessionMode && l.Route.SessionIsolation != shared.IsolateBySQLText
 }
 
 // LookUpSideEffects sets r.SideEffects for text, which must be the SQL that r has analysed last. hasTypes is true if the text belongs to a
@@ -47,6 +67,7 @@ func (r *ChunkForwarder) LookUpSideEffects(text []byte, hasTypes bool) {
 		r.SideEffects = catalog.SideEffects{}
 		return
 	}
+	r.guard.hasRunCode = true
 	known := r.CurrentCatalog()
 	r.LastSQL.FindSideEffects(&r.SideEffects, known.Catalog, text, hasTypes)
 	if !known.IsTrusted || known.Catalog == catalog.AssumeHarmless {
@@ -106,9 +127,6 @@ func (l *Lease) assumesNextval(known CatalogSnapshot) bool {
 // session from moving to another connection.
 type unverifiedStatements struct {
 	HasRun bool
-	// statements counts the unverified statements. plainSelects counts the SELECTs among them that have no side effects according to the
-	// last catalog.
-	statements, plainSelects int
 	// CalledFunctions are the functions that the statements call by name.
 	CalledFunctions []string
 }
@@ -116,7 +134,6 @@ type unverifiedStatements struct {
 // noteUnverifiedStatement records a statement that was not checked against a trusted catalog. The report on its text may be nil.
 func (l *Lease) noteUnverifiedStatement(report *sqltext.SessionReport) {
 	l.Unverified.HasRun = true
-	l.Unverified.statements++
 	if report != nil {
 		for _, name := range report.UserFunctions {
 			l.Unverified.CalledFunctions = sqltext.AppendUniqueNameUpToLimit(l.Unverified.CalledFunctions, name)
@@ -128,16 +145,11 @@ func (l *Lease) noteUnverifiedStatement(report *sqltext.SessionReport) {
 }
 
 // assumeUnverifiedEffects is called at the end of a transaction with statements that were not checked against a trusted catalog. It makes
-// the inspection (the query for the session's state) look for all state that they may have left. If maySkipInspection is true, it instead
-// marks that state for removal before the connection's next client.
+// the inspection (the query for the session's state) look for all state that they may have left.
 func (l *Lease) assumeUnverifiedEffects() {
 	catalogWatch := l.CatalogWatch()
-	catalogWatch.CountAvoidableInspection()
-	if l.maySkipInspection() {
-		l.Leftovers.Leftovers |= serversession.UntrackedObjects | serversession.UntrackedLocks
-		l.Unverified = unverifiedStatements{}
-		l.InspectionIsPrecautionary = false
-		return
+	if l.InspectionIsPrecautionary {
+		catalogWatch.CountAvoidableInspection()
 	}
 	calls := sqltext.SessionReport{UserFunctions: l.Unverified.CalledFunctions}
 	// A mere guess must not set MayChangeSettings. Otherwise a value from a standby's configuration reload could be taken for the client's
@@ -146,17 +158,6 @@ func (l *Lease) assumeUnverifiedEffects() {
 	l.NoteSessionEffects(&calls, &catalog.SideEffects{Flags: catalog.RunsOpaqueCode, GuessedSettings: catalogWatch.CustomSettingNames()})
 	l.MayChangeSettings = mayChangeSettings
 	l.Unverified = unverifiedStatements{}
-}
-
-// maySkipInspection reports whether the query for the session's state may be left out after statements that were not checked against a
-// trusted catalog. The session is then reset before the connection's next client instead. On a server with a thousand quiet databases, most
-// catalogs have expired at any time, and such a query after each read would take a large part of a core.
-func (l *Lease) maySkipInspection() bool {
-	hasOnlyRead := l.InspectionIsPrecautionary && l.Unverified.plainSelects == l.Unverified.statements
-	if !hasOnlyRead || l.Route.SessionIsolation != shared.IsolateAuto {
-		return false
-	}
-	return l.CatalogWatch().MaySkipInspection(l.Loop.Now(), l.Backend.Host())
 }
 
 // UnknownSequence is the SequenceKey of a statement that may call nextval() through a table or function that is not known. It lets the

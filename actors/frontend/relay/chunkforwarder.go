@@ -89,6 +89,9 @@ func (r *ChunkForwarder) Begin(l *Lease, scanner *wire.Scanner, chunk []byte, fi
 func (r *ChunkForwarder) Run() (e *pgerr.Error) {
 	r.StatsTracker.BeginSending(time.Duration(r.Now()))
 	if r.scanner.AtBoundary() {
+		if r.Server.IsBetweenRequests() {
+			r.ending = requestEnding{mayLeaveBlockOpen: r.InTransaction()}
+		}
 		for _, feature := range r.Features {
 			feature.BeginChunk(r)
 		}
@@ -185,12 +188,21 @@ func (r *ChunkForwarder) writeToServer() {
 	r.Journal.RecordSent(passed)
 	r.BytesSent += len(passed)
 	out := passed
-	if r.editedUpTo > 0 || len(r.EditedOutput) > 0 {
+	guardFollows := len(passed) > 0 && r.mayGuardFollow()
+	if guardFollows && r.EditedOutput == nil {
+		r.EditedOutput = r.Scratch[:0]
+	}
+	if guardFollows || r.editedUpTo > 0 || len(r.EditedOutput) > 0 {
 		r.EditedOutput = append(r.EditedOutput, passed[min(r.editedUpTo, len(passed)):]...)
 		out = r.EditedOutput
 	}
 	if len(out) > 0 {
 		r.Stats.Received += uint64(len(out)) // as in PgBouncer's SHOW STATS, this counts traffic from clients to servers
+		r.guard.followsAll = false
+		if guardFollows {
+			r.EditedOutput = r.appendGuard(r.EditedOutput)
+			out = r.EditedOutput
+		}
 		r.Backend.Write(out)
 	}
 	r.RecycleScratch(r.EditedOutput)

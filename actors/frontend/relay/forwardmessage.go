@@ -194,6 +194,7 @@ func (r *ChunkForwarder) recordMessage() *pgerr.Error {
 	for _, feature := range r.Features {
 		feature.BeforeSend(r, *m)
 	}
+	r.ending.noteMessage(m, r.Server.NeedsSync())
 	if r.CommitTracker.ResultMayStillChange() && r.longParse == nil { // A long Parse is recorded at its end, when its text is known.
 		r.CommitTracker.NoteSent(*m, r.LastSQL.Facts.TxnEffect)
 	}

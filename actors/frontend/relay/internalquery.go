@@ -38,7 +38,7 @@ func NewInternalBatch(p InternalQueryStakes, messages []byte) *InternalQuery {
 // The query preserves the client's unnamed statement if only this connection has it. If the client has no state on the connection, it does
 // not notice a loss of the connection during the query.
 func (l *Lease) NewQueryBetweenRequests(statements ...string) *InternalQuery {
-	purpose := l.purposeAfterAnswer()
+	purpose := l.PurposeAfterAnswer()
 	if !l.Session.PreparedNames.UnnamedExistsOnlyOnBackend() {
 		return NewInternalQuery(purpose, strings.Join(statements, ";"))
 	}
@@ -51,7 +51,8 @@ func (l *Lease) NewQueryBetweenRequests(statements ...string) *InternalQuery {
 	return q
 }
 
-func (l *Lease) purposeAfterAnswer() InternalQueryStakes {
+// PurposeAfterAnswer returns what the client has at stake during a query between two of its requests.
+func (l *Lease) PurposeAfterAnswer() InternalQueryStakes {
 	hasStateOnServer := l.Session.KeepsBackendBetweenTxns() || l.Session.UninspectedChanges != nil || l.InTransaction()
 	if hasStateOnServer {
 		return AfterAnswerStateful

@@ -32,6 +32,8 @@ type Lease struct {
 	StatsTracker *leaseQueryStats
 	// Features are the lease's active features, in the order in which they were added.
 	Features []Feature
+	// calledFunctions are the functions that the open transaction's statements call by name.
+	calledFunctions []string
 }
 
 // leaseState is the part of a Lease that Begin sets to zero. Each field is explained in the file that has its methods. The fields that
@@ -75,13 +77,14 @@ type leaseState struct {
 	// UnroutedReadReason says, for SHOW READS, why no standby was considered for the next statement. It is 0 if there is nothing to count.
 	UnroutedReadReason reads.ServedByPrimaryReason
 
-	writes      standbyWrites                  // trackpossiblewrites.go
-	DDL         pendingDDL                     // ddltracking.go
-	Unverified  unverifiedStatements           // cataloglookup.go
-	FormatPlans formatDependentPlans           // formatdependentplans.go
-	bindWait    unnamedBindWait                // longparse.go
-	loginDDL    loginChanges                   // applyloginchanges.go
-	codeUsage   serversession.StatementKindSet // latediscoveredfunctions.go
+	writes      standbyWrites        // trackpossiblewrites.go
+	DDL         pendingDDL           // ddltracking.go
+	Unverified  unverifiedStatements // cataloglookup.go
+	FormatPlans formatDependentPlans // formatdependentplans.go
+	bindWait    unnamedBindWait      // longparse.go
+	loginDDL    loginChanges         // applyloginchanges.go
+	guard       guardedTransaction   // code_guard.go
+	ending      requestEnding        // code_guard.go
 
 	sessionStatements *SessionModeStatements // sessionmodeprepared.go
 	tempBuffers       tempBuffersUse         // tempbuffers.go
@@ -113,6 +116,7 @@ func (l *Lease) Begin(c *client.Client, session *client.SessionState, b *backend
 	}
 	l.Journal.Reset()
 	l.Features = l.Features[:0]
+	l.calledFunctions = l.calledFunctions[:0]
 	// The state is cleared in place. A literal with these fields would be built elsewhere and copied, which shows in a profile.
 	l.leaseState = leaseState{}
 	l.Client = c
@@ -188,7 +192,6 @@ func (l *Lease) Release() {
 		feature.OnLeaseEnd()
 	}
 	l.endQueryStats()
-	l.flushCodeUsageToBackend()
 	if l.tempBuffers.isUsed {
 		l.recordTempBuffersOnBackend()
 	}

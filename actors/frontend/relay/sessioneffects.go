@@ -22,15 +22,12 @@ var unknownCodeReport = sqltext.SessionReport{Effects: sqltext.RunsUnseenCode | 
 // noteStatementEffects records the possible effects of a statement that is being sent. r.SideEffects must be set for the statement.
 func (r *ChunkForwarder) noteStatementEffects(facts sqltext.Facts) {
 	r.noteMultiCommitStatement(facts, r.SideEffects.Flags)
-	r.noteCodeUsage(facts)
+	r.noteStatementForGuard(facts)
 	if r.mayHaveResetInFunction {
 		r.noteSetLocalAfterReset(facts)
 	}
 	if facts.Session == nil && r.SideEffects.Flags == 0 {
 		return
-	}
-	if r.SideEffects.Flags == catalog.CatalogUntrusted && facts.Kind == sqltext.KindSelect && facts.Has(sqltext.SingleDML) {
-		r.Unverified.plainSelects++
 	}
 	r.noteRoleOrDatabaseDDL(facts)
 	r.suspectLoginChanges(facts, r.SideEffects.Flags)
@@ -67,6 +64,9 @@ func (l *Lease) NoteSessionEffects(report *sqltext.SessionReport, effects *catal
 	l.noteInterpretationChange(&all, effects)
 	if all.MayHaveEffect(sqltext.RunsUnseenCode|sqltext.MayPinSession|sqltext.MayUnpinSession|sqltext.DeallocatesAll) || effects.Flags&catalog.CatalogUntrusted != 0 {
 		l.Backend.Receipts.InvalidatePrepared()
+	}
+	if all.MayHaveEffect(sqltext.DeallocatesAll) {
+		l.Backend.Guard.InvalidatePrepared()
 	}
 	l.Leftovers.Leftovers |= l.leftoverStateOf(&all, effects)
 	if all.MayHaveEffect(sqltext.ResetsSettings|sqltext.ResetsAll) && l.Backend.Session.HasRoleResetBug() {
@@ -188,9 +188,6 @@ func (l *Lease) noteInterpretationChange(all *sqltext.SessionReport, effects *ca
 func (l *Lease) leftoverStateOf(all *sqltext.SessionReport, effects *catalog.SideEffects) (leftovers serversession.Leftovers) {
 	if all.MayHaveEffect(sqltext.RunsUnseenCode | sqltext.MayPinSession) {
 		leftovers |= serversession.UntrackedSettings | serversession.SequenceValues
-	}
-	if effects.Flags&catalog.CallsUserFunction != 0 { // the function may have been replaced since the catalog was read
-		leftovers |= serversession.UntrackedSettings
 	}
 	// The RESET may undo what a login trigger has set.
 	if all.MayHaveEffect(sqltext.ResetsSettings|sqltext.ResetsAll) && l.Backend.Login().Triggered.CannotBeReset {

@@ -39,7 +39,7 @@ func (x *clientNamedStatements) QueryAfterTransaction() *InternalQuery {
 	for _, name := range slices.Sorted(maps.Keys(x.names)) {
 		closes = x.lease.Session.PreparedNames.CloseUnderClientName(closes, name)
 	}
-	q := NewInternalBatch(x.lease.purposeAfterAnswer(), wire.AppendSync(closes))
+	q := NewInternalBatch(x.lease.PurposeAfterAnswer(), wire.AppendSync(closes))
 	q.KeepsUnnamedStatement = true
 	q.OnResult = func(answers []byte) *pgerr.Error {
 		e := FirstError(answers)

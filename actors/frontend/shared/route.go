@@ -28,7 +28,8 @@ type SessionIsolation uint8
 
 // The kinds of isolation.
 const (
-	IsolateAuto      SessionIsolation = iota // statements that the catalog does not show to be harmless
+	IsolateAuto      SessionIsolation = iota // statements that the catalog and the guard do not show to be harmless
+	IsolateByCatalog                         // statements that the catalog does not show to be harmless
 	IsolateAlways                            // all statements
 	IsolateBySQLText                         // statements whose own text changes the session
 )

@@ -18,8 +18,6 @@ var (
 	// totalRate bounds all catalog fetches on one server, and routineRate bounds the routine ones (see FetchPermit.isRoutine).
 	totalRate   = cpuRate{20, time.Minute}
 	routineRate = cpuRate{1.5, time.Minute}
-	// inspectionRate bounds the session inspections on one server that MaySkipInspection may skip.
-	inspectionRate = cpuRate{0.1, 2 * time.Minute}
 	// falseAlarmRate bounds the fetches for one database that follow InvalidateOnPossibleDDL and find no change.
 	falseAlarmRate = cpuRate{1, 10 * time.Second}
 )
@@ -72,15 +70,13 @@ func (r fetchTimes) estimatedCPUTime() time.Duration {
 	return slices.Min(r)
 }
 
-// serverBudget limits the CPU time that catalog fetches and skippable session inspections cost one server. All its databases share the
-// budget.
+// serverBudget limits the CPU time that catalog fetches cost one server. All its databases share the budget.
 type serverBudget struct {
 	log zerolog.Logger
 
 	mu             sync.Mutex // guards what follows
 	activeFetches  int
 	total, routine cpuBudget
-	inspections    cpuBudget
 	lastRefusal    time.Time
 }
 
@@ -106,19 +102,6 @@ func (s *serverBudget) admitFetch(now time.Time, isUrgent bool) bool {
 		return false
 	}
 	s.activeFetches++
-	return true
-}
-
-// admitInspection reports whether the budget allows another inspection, which is a query for the state that a client has left in a session.
-// If so, it charges the budget for it.
-func (s *serverBudget) admitInspection(now time.Time) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.inspections.isOverdrawn(now) {
-		s.logExhaustion(now)
-		return false
-	}
-	s.inspections.charge(inspectionRate, now, inspectionCost)
 	return true
 }
 

@@ -25,7 +25,7 @@ func TestDatabasesShareTheBudgetOfTheirServer(t *testing.T) {
 	var spent time.Duration
 	transaction := func(w *Watch, now time.Time) (wasInspected bool) {
 		wasInspected = w.CurrentCatalog(monotime.FromTime(now)) == nil
-		if ticket, ok := w.TryBeginFetch(now, host); ok {
+		if ticket, ok := w.TryBeginFetch(now, Need{Host: host}); ok {
 			ticket.Finish(now, c, cost, nil)
 			if w.fetchCount > 1 {
 				spent += cost
@@ -64,7 +64,7 @@ func TestWaitsOfABusyServerUseNoBudget(t *testing.T) {
 	}
 	for now := start; now.Before(at(600)); now = now.Add(100 * time.Millisecond) {
 		for _, w := range watches {
-			if ticket, ok := w.TryBeginFetch(now, host); ok {
+			if ticket, ok := w.TryBeginFetch(now, Need{Host: host}); ok {
 				done(ticket, c, took[w.fetchCount%uint64(len(took))], nil)
 			}
 			if w.CurrentCatalog(monotime.FromTime(now)) == nil || w.effectiveInterval() != 10*time.Second {
@@ -88,7 +88,7 @@ func TestTooManyQuietDatabasesGetFewChecks(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 1))
 	var spent time.Duration
 	for now := start; now.Before(at(seconds)); now = now.Add(30 * time.Millisecond) {
-		if ticket, ok := watches[random.IntN(len(watches))].TryBeginFetch(now, host); ok {
+		if ticket, ok := watches[random.IntN(len(watches))].TryBeginFetch(now, Need{Host: host}); ok {
 			done(ticket, c, cost, nil)
 			spent += cost
 		}
@@ -109,7 +109,7 @@ func TestTwentyDatabasesWithABurstEachMinuteStayWithinTheBudget(t *testing.T) {
 	}
 	for burst := range 2000 {
 		w, began := watches[burst%len(watches)], float64(3*burst)
-		w.TryBeginFetch(at(began), host) // The first transaction after a pause causes no read.
+		w.TryBeginFetch(at(began), Need{Host: host}) // The first transaction after a pause causes no read.
 		done(take(t, w, began+0.1), c, cost, nil)
 		done(take(t, w, began+9), c, cost, nil)
 	}
@@ -161,36 +161,10 @@ func TestOnlyAQuickReadWithoutDDLIsAShortCheck(t *testing.T) {
 	}
 }
 
-func TestInspectionsAreSkippedOnlyBeyondTheirBudget(t *testing.T) {
-	w, c := newWatch(), with(t, "")
-	skipped := func(seconds float64) (n int) {
-		for range 100 {
-			if w.MaySkipInspection(at(seconds), host) {
-				n++
-			}
-		}
-		return n
-	}
-	expect := func(when string, got, want int) {
-		if got != want {
-			t.Errorf("%s: %d of 100 were skipped, want %d", when, got, want)
-		}
-	}
-	expect("without a catalog", skipped(0), 0)
-	done(take(t, w, 0), c, 0, nil)
-	expect("expired", skipped(200), 39)
-	ticket := take(t, w, 200)
-	expect("during a read", skipped(200), 0)
-	done(ticket, c, 0, nil)
-	expect("after an hour", skipped(4000), 0)
-	w.Invalidate()
-	expect("after DDL", skipped(300), 0)
-}
-
 func TestSeldomUsedDatabaseIsSeldomRead(t *testing.T) {
 	w, c := newWatch(), with(t, "")
 	for i := range 100 {
-		if ticket, ok := w.TryBeginFetch(at(float64(11*i)), host); ok {
+		if ticket, ok := w.TryBeginFetch(at(float64(11*i)), Need{Host: host}); ok {
 			done(ticket, c, 0, nil)
 		}
 	}

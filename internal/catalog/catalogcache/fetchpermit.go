@@ -20,7 +20,7 @@ const (
 	// idleRefetchIntervals is how many times catalog_interval passes between the fetches for a database that has less than one transaction
 	// per interval.
 	idleRefetchIntervals = 10
-	// maxStaleAge is the age from which an expired catalog no longer lets sessions skip inspections, and its next fetch is urgent.
+	// maxStaleAge is the age from which the next fetch of a catalog is urgent.
 	maxStaleAge = time.Hour
 	// maxShortCheck is how long a check for changes of the catalog may be expected to take, if it is to run on a pooled connection. A
 	// client may have to wait for that connection meanwhile.
@@ -36,10 +36,11 @@ const (
 type FetchPermit struct {
 	watch         *Watch
 	budget        *serverBudget
+	host          string
 	began         time.Time
 	invalidations uint64
 	// isRoutine says that the fetch is charged to the budget of routineRate too. It is false for the first attempt, for a fetch after DDL,
-	// and for a fetch that saves the server more time in session inspections than it takes.
+	// for a check that a connection needs, and for a fetch that saves the server more time in session inspections than it takes.
 	isRoutine bool
 	// isDueByAge says that the fetch is due only because of the age of the latest catalog. hadExpired says that this catalog had already
 	// expired when the fetch began.
@@ -52,28 +53,29 @@ type FetchPermit struct {
 	OpenedConnection bool
 }
 
-// TryBeginFetch returns a permit if a fetch is due, and the budget of the server at host allows it. It may also refuse the first request
-// after an idle time (see expiredWhileIdle).
-func (w *Watch) TryBeginFetch(now time.Time, host string) (t FetchPermit, ok bool) {
-	if !w.IsFetchDue(monotime.FromTime(now)) {
+// TryBeginFetch returns a permit to fetch from need.Host if IsFetchDueFor is true, and that server's budget allows it. It may also refuse
+// the first request after an idle time (see expiredWhileIdle).
+func (w *Watch) TryBeginFetch(now time.Time, need Need) (t FetchPermit, ok bool) {
+	if !w.IsFetchDueFor(monotime.FromTime(now), need) {
 		return FetchPermit{}, false
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.IsFetchDue(monotime.FromTime(now)) {
+	if !w.IsFetchDueFor(monotime.FromTime(now), need) {
 		return FetchPermit{}, false
 	}
-	if now.Sub(w.inspectionsSince) >= w.ConfiguredInterval() {
+	isNeeded := w.isCheckDue(monotime.FromTime(now), need) && need.Since != 0
+	if !isNeeded && now.Sub(w.inspectionsSince) >= w.ConfiguredInterval() {
 		w.resetInspectionCount(now)
 		if w.expiredWhileIdle(now) {
 			return FetchPermit{}, false
 		}
 	}
 	defer w.publish()
-	t = FetchPermit{watch: w, budget: w.registry.budgetOf(host), began: now, invalidations: w.invalidations}
+	t = FetchPermit{watch: w, budget: w.registry.budgetOf(need.Host), host: need.Host, began: now, invalidations: w.invalidations}
 	isFirst := w.fetchCount == 0 && w.lastErr == nil
 	paysForItself := time.Duration(w.inspections.Load())*inspectionCost >= loginCost+w.expectedCheckTime()
-	t.isRoutine = !isFirst && !w.isInvalidated && !paysForItself
+	t.isRoutine = !isFirst && !w.isInvalidated && !paysForItself && !isNeeded
 	t.isDueByAge = w.latest != nil && !w.isInvalidated
 	t.hadExpired = w.hasExpired(now)
 	t.IsShortCheck = t.isDueByAge && w.expectedCheckTime() <= maxShortCheck
@@ -94,25 +96,6 @@ func (w *Watch) TryBeginFetch(now time.Time, host string) (t FetchPermit, ok boo
 // same.
 func (w *Watch) expectedCheckTime() time.Duration {
 	return max(w.shortestSinceChange, w.regularFetchTimes.estimatedCPUTime())
-}
-
-// MaySkipInspection reports whether a session may skip its inspection (the queries for its state after a transaction), after reads that the
-// latest catalog shows to be harmless. It is true if the server at host has used up its budget for such inspections. Otherwise the budget
-// is charged for this one.
-//
-// The result is false, and nothing is charged, unless the catalog is just waiting to be refreshed. That is, it is out of date only by age
-// and younger than maxStaleAge, no fetch is under way, and the last fetch succeeded.
-func (w *Watch) MaySkipInspection(now time.Time, host string) bool {
-	if w == nil {
-		return false
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	waitsForItsTurn := w.hasExpired(now) && w.lastErr == nil && w.fetchingSince.IsZero()
-	if !waitsForItsTurn || now.Sub(w.fetchBegan) >= maxStaleAge {
-		return false
-	}
-	return !w.registry.budgetOf(host).admitInspection(now)
 }
 
 // hasExpired reports whether the latest catalog is out of date only because of its age, and not because of DDL.
@@ -145,10 +128,7 @@ func (t FetchPermit) Finish(now time.Time, c *catalog.Catalog, took time.Duratio
 	w := t.watch
 	before := w.LatestCatalog()
 	hasChanged := err == nil && c != before
-	var newCode catalog.NewEffects
-	if hasChanged {
-		newCode = c.NewEffectsSince(before)
-	}
+	hasNewHiddenState := hasChanged && c.HasNewHiddenStateSince(before)
 	cost := t.budgetCost(took, err)
 	t.budget.finishFetch(t, cost)
 
@@ -171,8 +151,8 @@ func (t FetchPermit) Finish(now time.Time, c *catalog.Catalog, took time.Duratio
 			w.paceFetchesAfterDDL(t, now, cost, c != w.latest)
 			w.storeCatalog(t, c, took)
 		}
-		if !newCode.IsEmpty() {
-			w.recordNewCode(now, newCode)
+		if hasNewHiddenState {
+			w.hiddenStateFoundAt = monotime.FromTime(now)
 		}
 		w.publish()
 	})
@@ -245,6 +225,7 @@ func (w *Watch) storeCatalog(t FetchPermit, c *catalog.Catalog, took time.Durati
 	default:
 		w.shortestSinceChange = took
 	}
+	w.recordCheck(t, c)
 	w.latest = c
 	w.fetchBegan = t.began
 	w.lastFetchTime = took

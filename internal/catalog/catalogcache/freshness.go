@@ -5,7 +5,7 @@
 //	freshness.go              Watch, with the methods that sessions call
 //	fetchpermit.go            the beginning and the end of a fetch
 //	freshwhilenowrites.go     a catalog does not age while its server writes nothing
-//	newcodehistory.go         code that a fetch has found after statements may have run it
+//	checks.go                 whether a catalog is recent enough for a connection
 //	ddlbroadcast.go           exchanges reports of DDL with the other fleet members
 //	fetchbudget.go            how much of a server's time the fetches may take
 //	memorylimit.go            how much memory the catalogs may take
@@ -73,7 +73,8 @@ type Watch struct {
 	// needsRefetch says that DDL invalidated latest while it was still being fetched.
 	needsRefetch               bool
 	invalidations              uint64
-	newCodeEvents              []NewStatefulCodeEvent
+	checks                     []hostCheck
+	hiddenStateFoundAt         monotime.Time
 	settingHints, settingNames []string
 
 	// fetchingSince is when the fetch that is under way began, and zero if there is none.
@@ -97,9 +98,13 @@ type publishedState struct {
 	latest                             *catalog.Catalog
 	fetchBegan, validUntil, fetchDueAt monotime.Time
 	ignoresPossibleDDLUntil            time.Time
-	newCodeEvents                      []NewStatefulCodeEvent
+	checks                             []hostCheck
+	hiddenStateFoundAt                 monotime.Time
 	invalidations                      uint64
 	settingNames                       []string
+	// mayFetchAt is the earliest time for the next fetch, and checkTime is Watch.expectedCheckTime.
+	mayFetchAt monotime.Time
+	checkTime  time.Duration
 }
 
 var emptyState = &publishedState{}
@@ -228,7 +233,9 @@ func (w *Watch) publish() {
 		latest:                  w.latest,
 		fetchBegan:              monotime.FromTime(w.fetchBegan),
 		ignoresPossibleDDLUntil: w.falseAlarmBudget.overdrawnUntil,
-		newCodeEvents:           w.newCodeEvents,
+		checks:                  w.checks,
+		hiddenStateFoundAt:      w.hiddenStateFoundAt,
+		checkTime:               w.expectedCheckTime(),
 		invalidations:           w.invalidations,
 		settingNames:            w.settingNames,
 	}
@@ -236,10 +243,12 @@ func (w *Watch) publish() {
 		v.validUntil = v.fetchBegan.Add(w.effectiveInterval())
 		v.fetchDueAt = v.validUntil.Add(-refreshLead(w.effectiveInterval()))
 	}
+	v.mayFetchAt = monotime.FromTime(w.nextFetchNotBefore)
 	if !w.fetchingSince.IsZero() {
-		v.fetchDueAt = monotime.FromTime(w.fetchingSince).Add(fetchOverdueAfter)
+		v.mayFetchAt = max(v.mayFetchAt, monotime.FromTime(w.fetchingSince).Add(fetchOverdueAfter))
+		v.fetchDueAt = 0
 	}
-	v.fetchDueAt = max(v.fetchDueAt, monotime.FromTime(w.nextFetchNotBefore))
+	v.fetchDueAt = max(v.fetchDueAt, v.mayFetchAt)
 	w.published.Store(v)
 }
 

@@ -43,7 +43,7 @@ func done(t FetchPermit, c *catalog.Catalog, cost time.Duration, err error) {
 
 func take(t *testing.T, w *Watch, seconds float64) FetchPermit {
 	t.Helper()
-	ticket, ok := w.TryBeginFetch(at(seconds), host)
+	ticket, ok := w.TryBeginFetch(at(seconds), Need{Host: host})
 	if !ok {
 		t.Fatalf("no look is due at %v s", seconds)
 	}
@@ -121,7 +121,7 @@ func spend(w *Watch, c *catalog.Catalog, cost time.Duration, ddl bool) (share fl
 		if ddl {
 			w.Invalidate()
 		}
-		if ticket, ok := w.TryBeginFetch(now, host); ok {
+		if ticket, ok := w.TryBeginFetch(now, Need{Host: host}); ok {
 			done(ticket, c, cost, nil)
 			spent += cost
 		}
@@ -165,7 +165,7 @@ func TestSuspicionInVainIsPaced(t *testing.T) {
 	var spent time.Duration
 	for now := at(1); now.Before(at(600)); now = now.Add(10 * time.Millisecond) {
 		w.InvalidateOnPossibleDDL(now)
-		if ticket, ok := w.TryBeginFetch(now, host); ok {
+		if ticket, ok := w.TryBeginFetch(now, Need{Host: host}); ok {
 			done(ticket, c, cost, nil)
 			spent += cost
 		}

@@ -33,7 +33,7 @@ func (d *busyDatabase) run(period time.Duration) {
 			d.ticket.Finish(d.now, d.found, d.readTime, nil)
 			d.ticket = nil
 		}
-		if ticket, ok := d.TryBeginFetch(d.now, host); ok {
+		if ticket, ok := d.TryBeginFetch(d.now, Need{Host: host}); ok {
 			d.ticket = &ticket
 			d.beginnings = append(d.beginnings, d.now)
 		}

@@ -48,55 +48,55 @@ func (l newCodeLab) readCatalog() {
 	l.KnowsCatalog(c)
 }
 
-func TestNewCodeOfEachKind(t *testing.T) {
+func TestNewCodeWithEachState(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct{ ddl, statement string }{
-		"trigger":        {addTrigger, insertRow},
-		"UPDATE in WITH": {addTrigger, "WITH u AS (UPDATE t SET n = 2) SELECT 1"},
-		"DELETE in WITH": {addTrigger, "WITH d AS (DELETE FROM t) SELECT 1"},
-		"in parentheses": {addTrigger, "(WITH d AS (DELETE FROM t) SELECT 1)"},
-		"default":        {"ALTER TABLE t ALTER m SET DEFAULT leave()", insertRow},
-		"policy":         {"ALTER TABLE t ENABLE ROW LEVEL SECURITY; CREATE POLICY p ON t USING (leave() = 1)", "TABLE t"},
-		"view":           {"CREATE OR REPLACE VIEW v AS SELECT leave() AS n", "TABLE v"},
-		"rule":           {"CREATE RULE r AS ON INSERT TO t DO ALSO SELECT leave()", insertRow},
-		"overload":       {"CREATE FUNCTION lower(int) RETURNS int LANGUAGE sql AS 'SELECT leave()'", "SELECT lower(1)"},
+	const replace = "CREATE OR REPLACE FUNCTION harmless() RETURNS int LANGUAGE sql AS 'SELECT leave()'"
+	const hasPrepared = "SELECT count(*) FROM pg_prepared_statements WHERE from_sql"
+	for name, c := range map[string]struct{ body, ddl, statement, query, wantOwner, wantOther string }{
+		"role":            {"SET ROLE " + AnyUser, addTrigger, insertRow, "SHOW role", AnyUser, "none"},
+		"dynamic SQL":     {"EXECUTE reverse('77 = mem_krow TES')", addTrigger, insertRow, "SHOW work_mem", "77kB", "4MB"},
+		"temporary table": {"CREATE TEMP TABLE mine ()", addTrigger, insertRow, "SELECT to_regclass('mine')", "mine", "NULL"},
+		"PREPARE":         {"PREPARE mine AS SELECT 1", addTrigger, insertRow, hasPrepared, "1", "0"},
+		"dynamic PREPARE": {"EXECUTE reverse('1 TCELES SA enim ERAPERP')", addTrigger, insertRow, hasPrepared, "1", "0"},
+		"lock":            {"PERFORM pg_advisory_lock(1)", replace, "SELECT harmless()", ownLocks, "1", "0"},
+		"UPDATE in WITH":  {setsTenant, addTrigger, "WITH u AS (UPDATE t SET n = 2) SELECT 1", ShowTenant, "acme.", "."},
+		"rule":            {setsTenant, "CREATE RULE r AS ON INSERT TO t DO ALSO SELECT leave()", insertRow, ShowTenant, "acme.", "."},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			l := startNewCodeLab(t, setsTenant, "event_loops = 2")
-			l.other.Does(t, "SET work_mem = 77")
+			l := startNewCodeLab(t, c.body, "reserve_pool_size = 1", `reserve_pool_timeout = "1ms"`)
 			l.SQL(c.ddl)
+			direct := MustLogin(t, l.Direct())
+			direct.Does(t, c.statement)
+			direct.Asks(t, c.query, c.wantOwner)
+			direct.Does(t, "DISCARD ALL")
+
 			l.owner.Does(t, c.statement)
-			pid, err := l.other.Query("SELECT pg_backend_pid()")
-			Must(t, err)
-			l.readCatalog()
-			l.other.Asks(t, ShowTenant+" || current_setting('work_mem') || pg_backend_pid()", ".77kB"+pid)
+			l.SQL("DROP TRIGGER IF EXISTS g ON t") // No catalog need ever show the code.
+			l.other.Asks(t, c.query, c.wantOther)
+			l.owner.Asks(t, c.query, c.wantOwner)
+			l.owner.Terminate()
+			l.other.Asks(t, c.query, c.wantOther)
 		})
 	}
 }
 
-func TestNewCodeWithEachState(t *testing.T) {
+func TestNewCodeSetsTheSeed(t *testing.T) {
 	t.Parallel()
-	const replace = "CREATE OR REPLACE FUNCTION harmless() RETURNS int LANGUAGE sql AS 'SELECT leave()'"
-	for name, c := range map[string]struct{ body, ddl, statement, query, want string }{
-		"role":            {"SET ROLE " + AnyUser, addTrigger, insertRow, "SHOW role", "none"},
-		"dynamic SQL":     {"EXECUTE reverse('77 = mem_krow TES')", addTrigger, insertRow, "SHOW work_mem", "4MB"},
-		"temporary table": {"CREATE TEMP TABLE mine ()", addTrigger, insertRow, "SELECT to_regclass('mine')", "NULL"},
-		"PREPARE":         {"PREPARE mine AS SELECT 1", addTrigger, insertRow, "SELECT count(*) FROM pg_prepared_statements WHERE from_sql", "0"},
-		"lock":            {"PERFORM pg_advisory_lock(1)", replace, "SELECT harmless()", ownLocks, "0"},
-		"seed": {"PERFORM setseed(0); UPDATE t SET m = random() * 1e9; PERFORM setseed(0)", replace, "SELECT harmless()",
-			"SELECT m = (random() * 1e9)::int FROM t", "f"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			l := startNewCodeLab(t, c.body)
-			l.SQL(c.ddl)
-			l.owner.Does(t, c.statement)
-			l.other.Does(t, "SELECT 1")
-			l.readCatalog()
-			l.other.Asks(t, c.query, c.want)
-		})
-	}
+	l := startNewCodeLab(t, "PERFORM setseed(0); UPDATE seeded SET first = random() * 1e9; PERFORM setseed(0)")
+	l.SQL("CREATE TABLE seeded AS SELECT 0 AS first", "GRANT ALL ON seeded TO PUBLIC", addTrigger)
+	l.owner.Does(t, insertRow)
+	l.other.Asks(t, "SELECT first = (random() * 1e9)::int FROM seeded", "f")
+}
+
+// A client that leaves inside its transaction gets no session check.
+func TestNewCodeOfAClientThatLeaves(t *testing.T) {
+	t.Parallel()
+	l := startNewCodeLab(t, "PERFORM pg_advisory_lock(1); PREPARE mine AS SELECT 1")
+	l.SQL(addTrigger)
+	l.owner.Does(t, "BEGIN", insertRow)
+	l.owner.Terminate()
+	l.other.Asks(t, "SELECT ("+ownLocks+") + count(*) FROM pg_prepared_statements WHERE from_sql", "0")
 }
 
 // No query shows whose hidden state a connection has. Its last client keeps it only if no other client can have left any.
@@ -127,14 +127,14 @@ func TestNewCodeWithATemporaryTableNeedsNoLogin(t *testing.T) {
 	t.Parallel()
 	l := startNewCodeLab(t, "CREATE TEMP TABLE mine ()")
 	l.SQL(addTrigger)
-	l.owner.Does(t, insertRow)
 	pid, err := l.other.Query("SELECT pg_backend_pid()")
 	Must(t, err)
+	l.owner.Does(t, insertRow)
+	l.owner.Terminate()
 	l.readCatalog()
 	l.other.Asks(t, "SELECT concat(to_regclass('mine'), pg_backend_pid())", pid)
 }
 
-// A reset must spare what connect_query has created, so only a new connection is free of what dynamic SQL has left.
 func TestNewDynamicSQLBesideConnectQuery(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ dynamicSQL, query, want string }{
@@ -146,8 +146,7 @@ func TestNewDynamicSQLBesideConnectQuery(t *testing.T) {
 			l := startNewCodeLab(t, "EXECUTE (SELECT sql FROM script)", "[databases.transaction]", `connect_query = "SET work_mem = '7MB'"`)
 			l.SQL("CREATE TABLE script AS SELECT '"+c.dynamicSQL+"' AS sql", "GRANT SELECT ON script TO PUBLIC", addTrigger)
 			l.owner.Does(t, insertRow)
-			l.other.Does(t, "SELECT 1")
-			l.readCatalog()
+			l.owner.Terminate()
 			l.other.Asks(t, c.query, c.want)
 			l.other.Asks(t, "SHOW work_mem", "7MB")
 		})
@@ -180,13 +179,11 @@ func TestNewCodeOnALeasedConnection(t *testing.T) {
 		l.other.Does(t, "COMMIT")
 		l.other.Asks(t, ShowTenant, ".")
 	})
-	t.Run("a pinned client loses only what it has inherited", func(t *testing.T) {
+	t.Run("a client that is pinned next inherits nothing", func(t *testing.T) {
 		t.Parallel()
 		l := start(t)
 		l.owner.Does(t, insertRow)
 		l.other.Does(t, "SET app.mine = 1", "SELECT pg_advisory_lock(1)")
-		l.readCatalog()
-		l.Eventually(1, "state = 'idle' AND query LIKE '%set_config(%app.tenant%'")
 		l.other.Asks(t, ShowTenant+" || current_setting('app.mine') || ("+ownLocks+")", ".11")
 	})
 }
@@ -197,7 +194,6 @@ func TestNewCodeInAnIdlePool(t *testing.T) {
 	l.SQL(addTrigger)
 	l.owner.Does(t, insertRow)
 	l.owner.Terminate()
-	l.Set(`catalog_interval = "1s"`)
 	Await(t, "the lock is released without a further client", func() bool { return l.Value("SELECT pg_try_advisory_lock(1)::text") == "true" })
 }
 
@@ -205,8 +201,9 @@ func TestNewCodeThatNoCatalogShows(t *testing.T) {
 	t.Parallel()
 	l := startNewCodeLab(t, setsTenant+"; PERFORM pg_advisory_lock(1); CREATE TEMP TABLE mine ()")
 	l.SQL(addTrigger)
-	l.owner.Does(t, insertRow)
 	l.Set(neverKnown)
+	l.owner.Does(t, insertRow)
+	l.owner.Terminate()
 	l.other.Asks(t, ShowTenant+" || concat(to_regclass('mine'), ("+ownLocks+"))", ".0")
 }
 

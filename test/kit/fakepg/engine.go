@@ -31,11 +31,12 @@ type Engine struct {
 	// TellsRole: the role of the server is reported, too, as far as the client has not been told (PostgreSQL 14 and newer).
 	TellsRole bool
 
-	locked   bool // the session has its advisory lock
-	toldRole [2]string
-	readOnly bool     // the transaction is
-	trees    bool     // the transaction shows the tree of each Parse
-	inserted []string // in the transaction
+	locked    bool // the session has its advisory lock
+	checksums int  // of package codeguard
+	toldRole  [2]string
+	readOnly  bool     // the transaction is
+	trees     bool     // the transaction shows the tree of each Parse
+	inserted  []string // in the transaction
 
 	transactions Transactions // nil: transactions have no IDs
 	hasWritten   bool         // in the transaction

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"fencepost/actors/backend/codeguard"
 	"fencepost/internal/catalog"
 	"fencepost/internal/wire"
 )
@@ -216,6 +217,13 @@ func (e *Engine) execute(s *statement, limit int, p *portal) *Error {
 			e.Send(&pgproto3.DataRow{Values: [][]byte{[]byte("p"), []byte("1"), nil}})
 			tag = "SELECT 1"
 		}
+	case codeGuard:
+		_, pid := e.Identity()
+		rows, _ := codeguard.QuietRows(s.text, pid, &e.checksums)
+		for _, row := range rows {
+			e.Send(&pgproto3.DataRow{Values: row})
+		}
+		tag = "SELECT 1"
 	case look: // of a database with nothing in it
 		for _, row := range catalog.EmptyDatabaseRows() {
 			e.Send(&pgproto3.DataRow{Values: row})

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"fencepost/actors/backend/codeguard"
 	"fencepost/internal/catalog"
 	"fencepost/internal/connreserve"
 	"fencepost/internal/ownsql"
@@ -36,6 +37,7 @@ const (
 	lock                     // SELECT pg_try_advisory_lock(1)
 	unlock                   // SELECT pg_advisory_unlock(1)
 	question                 // a state.Inspection
+	codeGuard                // a query of package codeguard
 	identity                 // role.IdentityQuery
 	position                 // role.PrimaryPositionQuery
 	replayed                 // role.StandbyPositionQuery
@@ -76,7 +78,7 @@ type statement struct {
 func (s *statement) returnsRows() bool {
 	return s.kind == selectRows || s.kind == sleep || s.kind == show || s.kind == configure || s.kind == identity ||
 		s.kind == lock || s.kind == unlock || s.kind == question || s.kind == call || s.kind == activity || s.kind == listened ||
-		s.kind == position || s.kind == replayed || s.kind == receipt
+		s.kind == position || s.kind == replayed || s.kind == receipt || s.kind == codeGuard
 }
 
 // ends reports whether the statement is allowed in a failed transaction.
@@ -134,6 +136,9 @@ var customDefaultsHead, _, _ = strings.Cut(catalog.CustomSettingDefaultsQuery(ni
 func parse(sql string) (all []statement, ok bool) {
 	if sql == catalog.LoginStateQuery || sql == catalog.UserMappingQuery || strings.HasPrefix(sql, customDefaultsHead) {
 		return []statement{{kind: selectRows}}, true
+	}
+	if _, isGuard := codeguard.QuietRows(sql, 0, new(int)); isGuard {
+		return []statement{{kind: codeGuard, text: sql}}, true
 	}
 	if sql == ownsql.CancelPermissionQuery { // Without a row, the call goes to the server.
 		return []statement{{kind: selectRows}}, true

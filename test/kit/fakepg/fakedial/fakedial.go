@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"fencepost/actors/backend"
+	"fencepost/actors/backend/codeguard"
 	"fencepost/internal/role"
 	"fencepost/internal/wire"
 	"fencepost/test/kit/fakepg"
@@ -45,6 +46,9 @@ func (d *Dialer) Dial(ctx context.Context, t backend.Target) (*backend.Login, er
 		return nil, err
 	}
 	login := &backend.Login{Conn: l.Conn, Params: l.Params, PID: l.PID, Secret: l.Secret}
+	if t.IsGuarded {
+		login.GuardRows, _ = codeguard.QuietRows(codeguard.LoginQuery(false), l.PID, new(int))
+	}
 	if t.Identify {
 		login.Query = role.IdentityQuery
 		if login.Proof, err = d.identify(l.PID); err != nil {
