@@ -66,7 +66,7 @@ func isPoolerConsole(c *pgconn.PgConn) bool {
 	return strings.HasSuffix(version, "/bouncer") || strings.Contains(version, "(Fencepost ")
 }
 
-// sampleCustomSettingNames guesses the names of custom settings from a sample of the database's functions. The names are for the statements
+// sampleCustomSettingNames guesses the names of custom settings from a sample of the database's code. The names are for the statements
 // that run before the catalog has been read. The sample is taken once for each database.
 func sampleCustomSettingNames(ctx context.Context, c *pgconn.PgConn, w *catalogcache.Watch) {
 	if w.FunctionsSampled.Load() {
@@ -135,7 +135,8 @@ func querySessionState(ctx context.Context, c *pgconn.PgConn, changes *state.Pos
 			sql += ";" + state.CountLocksQuery
 		}
 		rows, err := queryRows(ctx, c, sql)
-		if !lacksPrivilege(err) || !access.RestrictAfterDenial(err.Error()) {
+		mayRetry := lacksPrivilege(err) && (access.SkipDeniedGuess(q, err.Error()) || access.RestrictAfterDenial(err.Error()))
+		if !mayRetry {
 			return rows, err
 		}
 	}

@@ -194,9 +194,8 @@ func analyzeFunctionSource(c *bodyAnalysis, body []byte, language string) {
 	} else {
 		r.analyzeOtherLanguage(language)
 	}
-	if c.flags&RunsOpaqueCode != 0 {
-		r.guessSettingNames()
-	}
+	r.guessSettingNames()
+	c.findSettingReads(body)
 	if c.flags&(RunsOpaqueCode|FunctionMayRunDDL) != 0 && sqltext.MayChangeLogins(body) {
 		c.flags |= AltersLoginDefaults
 	}
@@ -215,9 +214,11 @@ func (c *bodyAnalysis) compact() {
 	}
 	slices.Sort(c.userCalls)
 	slices.Sort(c.changedSettings)
+	slices.Sort(c.guessedSettings)
 	slices.SortFunc(c.objectRefs, func(a, b objectRef) int { return cmp.Or(cmp.Compare(a.oid, b.oid), cmp.Compare(a.uses, b.uses)) })
 	c.nameUses = slices.Clone(uses)
 	c.objectRefs = slices.Clone(slices.Compact(c.objectRefs))
 	c.userCalls = slices.Clone(slices.Compact(c.userCalls))
 	c.changedSettings = slices.Clone(slices.Compact(c.changedSettings))
+	c.guessedSettings = slices.Clone(slices.Compact(c.guessedSettings))
 }

@@ -35,6 +35,7 @@ func (c *Catalog) withNewTables(next *rowSnapshot, latest *fetchResponse) *Catal
 	sum.instanceID = new(byte)
 	sum.LoginSettingsDigest = latest.loginSettingsDigest
 	sum.snapshot = next
+	sum.customSettingsRead = next.customSettingsRead()
 	sum.relationCount += tables.relationCount
 	sum.bytes += sum.incrementalPartsBytes() - c.incrementalPartsBytes()
 	return sum
@@ -42,7 +43,7 @@ func (c *Catalog) withNewTables(next *rowSnapshot, latest *fetchResponse) *Catal
 
 // incrementalPartsBytes is the size of the parts that withNewTables replaces.
 func (c *Catalog) incrementalPartsBytes() int64 {
-	return c.snapshot.bytes + c.names.bytes() + sliceBytes(c.effects)
+	return c.snapshot.bytes + c.names.bytes() + sliceBytes(c.effects) + sliceBytes(c.customSettingsRead)
 }
 
 // hasOnlyNextvalDefaults reports whether the catalog knows of no side effect other than calls of nextval() in column defaults.

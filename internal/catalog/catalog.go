@@ -84,6 +84,7 @@ type Catalog struct {
 	builtinEffects     map[uint32]EffectFlags
 	typeEffects        map[uint32]int32
 	userSettable       map[string]bool // by name, whether a setting that the server lists may be set without a privilege
+	customSettingsRead []string
 	hasCachedSequences bool
 	hasDomains         bool
 	statefulCode       []StatefulCode

@@ -19,6 +19,7 @@
 //	sessiondependentimmutables.go  whether an IMMUTABLE function depends on the session
 //	sessiondependentliterals.go    whether a literal in a function does
 //	resetstartupsettings.go        which of a client's startup settings a function may reset
+//	setting_reads.go               the custom settings that the code reads
 //	nodetree.go                    analyses the code that the server stores parsed: defaults, checks, views, policies, rules, BEGIN ATOMIC
 //	graphbuilder.go …              joins the analyses into a call graph (callgraph.go), and propagates side effects to callers
 //	plannerandtypeinputcalls.go    adds the code that the planner evaluates, and the code that functions such as pg_input_is_valid run

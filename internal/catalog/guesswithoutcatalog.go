@@ -18,14 +18,25 @@ var (
 	AssumeHarmless = &Catalog{instanceID: new(byte), effects: []SideEffects{{}}, hasCachedSequences: true, trustsEveryCall: true}
 )
 
-// FunctionSampleQuery returns the source of some of the newest functions, namely those that may change a setting. Its rows are for
+// FunctionSampleQuery returns the source of some of the newest functions, namely those that may change or read a setting. It then
+// returns the arguments of current_setting in the newest policies, defaults and views, in a second column. Its rows are for
 // GuessSettingNames. Its cost does not depend on the size of the database.
 var FunctionSampleQuery = ownsql.Prologue + ownsql.SetSafeSearchPath + ` /* fencepost: login */;SET LOCAL lock_timeout = '20ms';` +
 	`SELECT ` + escapedSQL(`source`) + ` FROM (SELECT substr(prosrc, 1, 8192) AS source FROM pg_proc WHERE oid >= 16384 ORDER BY oid DESC LIMIT 1000) AS newest` +
-	` WHERE strpos(lower(source), 'set') > 0 LIMIT 200`
+	` WHERE strpos(lower(source), 'set') > 0 LIMIT 200;` +
+	`SELECT DISTINCT NULL, argument[1] FROM ((SELECT concat(polqual, polwithcheck) FROM pg_policy ORDER BY oid DESC LIMIT 1000)` +
+	` UNION ALL (SELECT adbin::text FROM pg_attrdef ORDER BY oid DESC LIMIT 1000)` +
+	` UNION ALL (SELECT CASE WHEN pg_column_size(ev_action) < 8192 THEN ev_action::text END FROM pg_rewrite WHERE oid >= '16384' ORDER BY oid DESC LIMIT 100))` +
+	` AS newest(tree), regexp_matches(tree, ':funcid (?:2077|3294) [^}]*(:constvalue [^}]*)', 'g') AS argument LIMIT 64`
 
 // GuessSettingNames returns the words in a row of FunctionSampleQuery that may be names of custom settings.
 func GuessSettingNames(columns [][]byte) []string {
+	if len(columns) == 2 {
+		if name := datumText(columns[1]); sqltext.IsCustomSettingName(name) {
+			return []string{string(sqltext.LowerInPlace(name))}
+		}
+		return nil
+	}
 	r := sqlAnalyzer{sourceText: sourceText{l: sqltext.NewLexer(resultRow(columns).unescaped(0))}}
 	r.guessSettingNames()
 	return r.GuessedSettings
@@ -71,6 +82,9 @@ func EffectsOfLoginTriggerCode(rows [][][]byte) (effects SideEffects) {
 		}
 		var found bodyAnalysis
 		analyzeFunctionSource(&found, body, language)
+		if found.flags&RunsOpaqueCode == 0 {
+			found.guessedSettings = nil
+		}
 		slices.Sort(found.changedSettings)
 		effects.Merge(SideEffects{
 			Flags:           found.flags &^ sessionDependent,

@@ -73,6 +73,7 @@ func (c *rowChunk) bytes() int64 {
 func (b *analyzedBody) bytes() int64 {
 	bytes := sizeOf[analyzedBody]() + sliceBytes(b.nameUses) + sliceBytes(b.objectRefs)
 	bytes += stringsBytes(b.reasons) + stringsBytes(b.changedSettings) + stringsBytes(b.guessedSettings) + stringsBytes(b.userCalls)
+	bytes += stringsBytes(b.settingsRead)
 	for _, r := range b.objectRefs {
 		bytes += textBytes(r.firstTextArg)
 	}
@@ -99,7 +100,7 @@ func (g *callGraph) bytes() int64 {
 // keptBytes estimates the size of the parts of the catalog that have been built so far.
 func (b *graphBuilder) keptBytes() int64 {
 	c := b.c
-	bytes := emptyCatalogBytes + c.snapshot.bytes + b.resultBytes + c.names.bytes() + sliceBytes(c.effects)
+	bytes := emptyCatalogBytes + c.snapshot.bytes + b.resultBytes + c.names.bytes() + sliceBytes(c.effects) + sliceBytes(c.customSettingsRead)
 	bytes += mapBytes(c.functionEffects) + mapBytes(c.builtinEffects) + mapBytes(c.typeEffects)
 	bytes += mapBytes(c.userSettable) + int64(len(c.userSettable))*nameBytes
 	if c.standbySafety != nil {

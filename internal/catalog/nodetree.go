@@ -4,6 +4,9 @@ import (
 	"bytes"
 	"slices"
 	"strconv"
+	"strings"
+
+	"fencepost/internal/sqltext"
 )
 
 // The server stores defaults, checks, views, rules, policies and BEGIN ATOMIC bodies as node trees (outfuncs.c). This file parses the text
@@ -158,6 +161,15 @@ func (n *treeNode) finishNode(c *bodyAnalysis) {
 		}
 		c.flags |= n.typeFlags()
 		c.objectRefs = append(c.objectRefs, f)
+		if (n.oid == currentSettingOID || n.oid == currentSettingOrNullOID) && len(n.children) > 0 {
+			if name := n.children[0].constantText(); name == "" || strings.Contains(name, ".") {
+				c.addSettingRead(strings.ToLower(name))
+			}
+		}
+	case "CONST":
+		if text := n.constantText(); len(c.guessedSettings) < maxGuessedSettings && sqltext.IsCustomSettingName([]byte(text)) {
+			c.guessedSettings = append(c.guessedSettings, strings.ToLower(text))
+		}
 	case "NEXTVALUEEXPR":
 		c.flags |= AdvancesSequence
 	case "SQLVALUEFUNCTION":

@@ -181,7 +181,7 @@ func (r *sqlAnalyzer) guessSettingNames() {
 			end++
 		}
 		at = end
-		if name := text[start:end]; looksLikeSettingName(name) && mayPrecedeSettingName(text[:start]) && !isRegclassLiteral(text[:start], text[end:]) {
+		if name := text[start:end]; sqltext.IsCustomSettingName(name) && mayPrecedeSettingName(text[:start]) && !isRegclassLiteral(text[:start], text[end:]) {
 			found = append(found, strings.ToLower(string(name)))
 		}
 	}
@@ -203,15 +203,6 @@ func isRegclassLiteral(before, after []byte) bool {
 }
 
 func isWordByte(c byte) bool { return c|0x20-'a' < 26 || c-'0' < 10 || c == '_' || c >= 0x80 }
-
-func looksLikeSettingName(name []byte) bool {
-	for part := range bytes.SplitSeq(name, []byte(".")) {
-		if len(part) == 0 || part[0]-'0' < 10 {
-			return false
-		}
-	}
-	return len(name) <= 2*sqltext.MaxNameBytes && !slices.ContainsFunc(name, func(c byte) bool { return c >= 0x80 })
-}
 
 // mayPrecedeSettingName reports whether the name of a setting may come directly after the given text.
 func mayPrecedeSettingName(before []byte) bool {

@@ -18,9 +18,12 @@ type bodyAnalysis struct {
 	changedSettings     []string // the settings that the code sets for the session
 	resetSettings       *SettingsResetByCode
 	guessedSettings     []string // strings that may be names of custom settings
-	nameUses            []nameUse
-	userCalls           []string // called names that are not built in; RunsOpaqueCode unless the catalog has them
-	objectRefs          []objectRef
+	settingsRead        []string // the custom settings that the code reads
+	// readsComputedSetting says that the code reads a setting whose name is not a constant.
+	readsComputedSetting bool
+	nameUses             []nameUse
+	userCalls            []string // called names that are not built in; RunsOpaqueCode unless the catalog has them
+	objectRefs           []objectRef
 }
 
 type nameUse struct {

@@ -87,13 +87,18 @@ func firstConstantArgument(fields []byte) []byte {
 }
 
 // constNodeText returns the value of the node at the start of args if that node is a text constant, and otherwise nil.
-func constNodeText(args []byte) (text []byte) {
-	const lengthAndHeader = 1 + 4
+func constNodeText(args []byte) []byte {
 	args = bytes.TrimPrefix(args, []byte("{RELABELTYPE :arg "))
 	if !bytes.HasPrefix(args, []byte("{CONST ")) {
 		return nil
 	}
 	constant, _, _ := bytes.Cut(args, []byte("}"))
+	return datumText(constant)
+}
+
+// datumText returns the value of a text constant, given the fields of its node.
+func datumText(constant []byte) (text []byte) {
+	const lengthAndHeader = 1 + 4
 	_, datum, _ := bytes.Cut(constant, []byte(":constvalue "))
 	for digits := range bytes.FieldsSeq(datum) {
 		if b, err := strconv.Atoi(string(digits)); err == nil {

@@ -11,7 +11,7 @@ func Analyze(text []byte, names NameVisitor) Facts { return analyze(text, names,
 
 func analyze(text []byte, names NameVisitor, m *SessionReportInterner) Facts {
 	l := NewLexer(text)
-	f, ok := analyzeFastPath(l)
+	f, ok := analyzeFastPath(l, m)
 	if ok && names == nil {
 		return f
 	}
@@ -158,7 +158,8 @@ func (r *analyzer) analyzeStatements() Facts {
 	if r.Effects&(RunsUnseenCode|MayPinSession|CallsUserCode) != 0 && mentionsCurrvalOrLastval(r.text) {
 		r.Effects |= ReadsCurrval
 	}
-	if r.Effects != 0 || r.LocalSettingParams != nil || r.SignalsBackend {
+	r.SettingsRead = r.cache.settingsReadBy(r.text)
+	if !r.isNeutral() || r.SettingsRead != "" {
 		f.Session = r.cache.intern(&r.SessionReport)
 	}
 	return f

@@ -72,7 +72,7 @@ func FuzzRead(f *testing.F) {
 		}
 		r := analyzer{Lexer: NewLexer(sql)}
 		read := r.analyzeStatements()
-		if _, ok := analyzeFastPath(NewLexer(sql)); ok && !r.Ambiguous {
+		if _, ok := analyzeFastPath(NewLexer(sql), nil); ok && !r.Ambiguous {
 			if read.Kind != facts.Kind || read.TxnEffect != facts.TxnEffect || read.StatementCount != 1 || r.UserFunctions != nil || r.Effects&^(RunsUnseenCode|MayPinSession|AffectsParsing) != 0 {
 				t.Fatalf("%q: %+v, but read %+v %+v", sql, facts, read, r.SessionReport)
 			}

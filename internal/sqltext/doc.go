@@ -11,6 +11,7 @@
 // knows what was rolled back, refused, or done inside a function. These are the main effects:
 //
 //	SELECT, INSERT … calling only known functions       no report
+//	current_setting('a.b'), SHOW a.b                    no effect, but the names
 //	SET x, set_config('x', …, false)                    ChangesSettings, with the names
 //	SET LOCAL x, set_config('x', …, true)               usually no report; AffectsParsing if parses or plans depend on x
 //	RESET x, SET x TO DEFAULT                           ResetsSettings, with the names

@@ -15,6 +15,9 @@ func (f Facts) Has(some Traits) bool { return f.Traits&some != 0 }
 // MayAffectSession reports whether the text may have any of the effects d on its session.
 func (f Facts) MayAffectSession(d SessionEffects) bool { return f.Session.MayHaveEffect(d) }
 
+// IsSessionNeutral reports whether the text has nothing to report, apart from the settings that it reads.
+func (f Facts) IsSessionNeutral() bool { return f.Session == nil || f.Session.isNeutral() }
+
 // DeallocatedName returns the prepared statement's name if the text is a single DEALLOCATE of one statement, and "" otherwise.
 func (f Facts) DeallocatedName() string {
 	if f.Session == nil || f.StatementCount != 1 || len(f.Session.DeallocatedNames) == 0 {

@@ -6,7 +6,7 @@ import "slices"
 // use. Only one goroutine may use it at a time.
 type SessionReportInterner struct {
 	names     map[string]string
-	reports   map[string]*SessionReport // keyed by Effects and UserFunctions
+	reports   map[string]*SessionReport // keyed by Effects, UserFunctions and SettingsRead
 	functions []string
 	key       []byte
 }
@@ -16,7 +16,7 @@ type SessionReportInterner struct {
 const maxCacheEntries, maxCacheKeyBytes = 1024, 512
 
 // Analyze is like the function Analyze, but uses the cache. Once the cache is warm, it allocates only for a SessionReport that has more
-// than Effects and UserFunctions.
+// than Effects, UserFunctions and SettingsRead.
 func (m *SessionReportInterner) Analyze(text []byte) Facts { return analyze(text, nil, m) }
 
 // recordFunction adds the function that t names to UserFunctions.
@@ -40,6 +40,23 @@ func (r *analyzer) recordFunction(t Token) {
 	m.functions = r.UserFunctions
 }
 
+// settingsReadBy returns the value for SessionReport.SettingsRead. m may be nil.
+func (m *SessionReportInterner) settingsReadBy(text []byte) string {
+	if m == nil {
+		return string(AppendSettingsRead(nil, text))
+	}
+	m.key = AppendSettingsRead(m.key[:0], text)
+	if len(m.key) == 0 || len(m.key) > maxCacheKeyBytes {
+		return string(m.key)
+	}
+	words, known := m.names[string(m.key)]
+	if !known {
+		words = string(m.key)
+		putBounded(&m.names, words, words)
+	}
+	return words
+}
+
 // intern returns a SessionReport that equals r and shares no memory with the next analysis. The result may come from the cache. m may be
 // nil.
 func (m *SessionReportInterner) intern(r *SessionReport) *SessionReport {
@@ -50,6 +67,7 @@ func (m *SessionReportInterner) intern(r *SessionReport) *SessionReport {
 	for _, name := range r.UserFunctions {
 		m.key = append(append(m.key, name...), 0)
 	}
+	m.key = append(m.key, r.SettingsRead...)
 	details := len(r.SettingNames) + len(r.ResetNames) + len(r.SettingNameParams) + len(r.LocalSettingParams) + len(r.DeallocatedNames) + len(r.ExecutedName) + len(r.LoadedLibrary) + len(r.ListenCommands) + len(r.DDLTargets)
 	shared := !r.SignalsBackend && len(m.key) <= maxCacheKeyBytes && details == 0
 	if known := m.reports[string(m.key)]; shared && known != nil {

@@ -9,7 +9,7 @@ import (
 // DELETE in which every word before a parenthesis is a known function or an SQL keyword. After the first words it does not recognize
 // strings and comments, and scans their contents like code. Its result therefore holds however a server tokenizes them. If ok is false,
 // that means only that the text needs the full analysis.
-func analyzeFastPath(l Lexer) (f Facts, ok bool) {
+func analyzeFastPath(l Lexer, m *SessionReportInterner) (f Facts, ok bool) {
 	if startsWithSelect(l.text) {
 		f, l.pos = Facts{Kind: KindSelect, TxnEffect: StaysInTxn, Traits: SingleDML, StatementCount: 1}, len("select")
 	} else {
@@ -30,7 +30,16 @@ func analyzeFastPath(l Lexer) (f Facts, ok bool) {
 		}
 	}
 	rest := l.text[l.pos:]
-	return f, isSingleStatement(rest) && (f.Kind != KindSelect || !containsFourLetters(rest, "into")) && allCallsHarmless(l.text, l.pos)
+	if !isSingleStatement(rest) || f.Kind == KindSelect && containsFourLetters(rest, "into") {
+		return f, false
+	}
+	ok, readsSetting := allCallsHarmless(l.text, l.pos)
+	if ok && readsSetting {
+		if names := m.settingsReadBy(l.text); names != "" {
+			f.Session = m.intern(&SessionReport{SettingsRead: names})
+		}
+	}
+	return f, ok
 }
 
 // startsWithSelect reports whether sql begins with SELECT and a space, as most texts do.
@@ -82,7 +91,8 @@ func containsFourLetters(sql []byte, word string) bool {
 }
 
 // allCallsHarmless reports whether everything in sql[at:] that may be a function call uses one of the harmlessCallNames.
-func allCallsHarmless(sql []byte, at int) bool {
+// readsSetting says that current_setting is among them.
+func allCallsHarmless(sql []byte, at int) (areHarmless, readsSetting bool) {
 	n := bytes.IndexByte(sql[at:], '(')
 	dashes := n >= 0 && bytes.Contains(sql[at:], []byte("--"))
 	for ; n >= 0; n = bytes.IndexByte(sql[at:], '(') {
@@ -93,15 +103,16 @@ func allCallsHarmless(sql []byte, at int) bool {
 			start--
 		}
 		if !ok || sql[end-1] == '"' || sql[end-1] == '\'' { // a name in quotes, or its UESCAPE
-			return false
+			return false, false
 		}
 		if start < end {
 			if lead, ok := skipSpaceBackward(sql, start, dashes); !ok || lead > 0 && sql[lead-1] == '.' || !inWordSet(sql[start:end], harmlessCallNames) {
-				return false
+				return false, false
 			}
+			readsSetting = readsSetting || equalsLower(sql[start:end], currentSetting)
 		}
 	}
-	return true
+	return true, readsSetting
 }
 
 // skipSpaceBackward returns the offset at which the white space before at begins. ok is false if a comment may end there, or a multibyte

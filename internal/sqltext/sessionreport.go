@@ -47,12 +47,17 @@ type SessionReport struct {
 	DeallocatedNames   []string             // the names in all DEALLOCATE statements, in order; nil if the text is ambiguous
 	ExecutedName       string               // the name in a text that is one EXECUTE, also inside EXPLAIN or CREATE TABLE AS
 	LoadedLibrary      string               // the name in a LOAD
+	SettingsRead       string               // the custom settings that the text reads, as AppendSettingsRead lists them
 	ListenCommands     []ListenCommand      // the LISTEN and UNLISTEN statements, in order
 	DDLTargets         []DatabaseRoleTarget // targets of the statements with NeedsUnusedDatabase or ChangesLogins
 }
 
 // MayHaveEffect reports whether the text may have any of the effects d. r may be nil.
 func (r *SessionReport) MayHaveEffect(d SessionEffects) bool { return r != nil && r.Effects&d != 0 }
+
+func (r *SessionReport) isNeutral() bool {
+	return r.Effects == 0 && r.LocalSettingParams == nil && !r.SignalsBackend
+}
 
 // ListenCommand is a LISTEN or UNLISTEN statement. It occupies text[Start:End], which includes its semicolon if it has one. An UNLISTEN
 // with an empty Channel is UNLISTEN *.

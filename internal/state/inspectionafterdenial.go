@@ -1,6 +1,9 @@
 package state
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // InspectionRestrictions lists the parts that an Inspection must leave out, because the server has denied them. The zero value leaves out
 // nothing.
@@ -10,6 +13,8 @@ type InspectionRestrictions struct {
 	CannotListLocks bool
 	// CannotListSettings says that the server refuses to list its settings. Only settings whose names are known can be read then.
 	CannotListSettings bool
+	// deniedGuesses has the guessed names that belong to privileged settings of extensions, with spaces between them.
+	deniedGuesses string
 }
 
 // ReadableCatalogs says which system catalogs an Inspection may read. Some operators revoke SELECT on them.
@@ -37,4 +42,29 @@ func (a *InspectionRestrictions) RestrictAfterDenial(refusal string) bool {
 		a.Catalogs++
 	}
 	return *a != before
+}
+
+// SkipDeniedGuess leaves a guessed name out of later inspections, if the server has refused q with an error message that has this name. It
+// reports whether there was such a name. Only a superuser can read some settings of extensions, and pg_settings hides those.
+func (a *InspectionRestrictions) SkipDeniedGuess(q Inspection, refusal string) bool {
+	i := slices.IndexFunc(q.guesses, func(name string) bool { return mentionsSetting(refusal, name) })
+	if i >= 0 {
+		a.deniedGuesses += q.guesses[i] + " "
+	}
+	return i >= 0
+}
+
+func (a *InspectionRestrictions) isDenied(name string) bool {
+	return mentionsSetting(a.deniedGuesses, name)
+}
+
+// mentionsSetting reports whether a setting's name is a word of a text. The quotes around it depend on the server's language.
+func mentionsSetting(text, name string) bool {
+	endsName := func(c rune) bool { return c <= ' ' || c >= 0x80 || c == '"' || c == ':' }
+	for word := range strings.FieldsFuncSeq(text, endsName) {
+		if strings.EqualFold(word, name) {
+			return true
+		}
+	}
+	return false
 }

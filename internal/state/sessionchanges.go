@@ -177,10 +177,11 @@ func (c *PossibleChanges) NoteAnswers(sawSetTag, allAnswered bool) {
 // Inspection holds the queries that ask the server about a session's state when a transaction is over. They run on the connection where the
 // changes were made. The zero value asks nothing.
 type Inspection struct {
-	SettingsSQL          string // returns rows of three columns, for InspectionResult.AddRow
-	ChecksSessionObjects bool   // SessionObjectsQuery runs as well
-	ChecksAdvisoryLocks  bool   // CountLocksQuery runs as well
-	listsAllSettings     bool   // SettingsSQL queries all settings
+	SettingsSQL          string   // returns rows of three columns, for InspectionResult.AddRow
+	ChecksSessionObjects bool     // SessionObjectsQuery runs as well
+	ChecksAdvisoryLocks  bool     // CountLocksQuery runs as well
+	listsAllSettings     bool     // SettingsSQL queries all settings
+	guesses              []string // the names that SettingsSQL tries as custom settings
 	// NeedsResetPrivilege says that SettingsSQL resets some settings to learn their defaults. The session's current role may lack the
 	// privilege to change them.
 	NeedsResetPrivilege bool
@@ -191,6 +192,8 @@ type Inspection struct {
 type InspectionConditions struct {
 	// HadErrorOrRollback says that something has failed or was rolled back since the last Inspection.
 	HadErrorOrRollback bool
+	// KnownSettings are the names of the custom settings that are used in the database. Code that could not be analysed may have set any.
+	KnownSettings []string
 	// ServerHasManyLocks says that CountLocksQuery is currently expensive. Code that could not be analysed is then not reason enough to run
 	// the query.
 	ServerHasManyLocks bool
@@ -244,9 +247,11 @@ func (c *PossibleChanges) BuildInspection(kept SessionState, in InspectionCondit
 		q.NeedsResetPrivilege = !q.listsAllSettings || lacksList
 		parts = append(parts, customSettingQuery(name, q.listsAllSettings))
 	}
-	// A guessed name may be a setting that only a superuser can read, so the most restricted form of the query leaves the guesses out.
-	if q.listsAllSettings && len(c.guessedNames) > 0 && in.Catalogs != CannotReadCatalogs {
-		parts = append(parts, guessedSettingsQuery(`pg_catalog.unnest(ARRAY[`+quoteLiteralList(c.guessedNames)+`]) AS guess`))
+	if q.listsAllSettings {
+		q.guesses = c.guessesFor(in)
+	}
+	if len(q.guesses) > 0 {
+		parts = append(parts, guessedSettingsQuery(`pg_catalog.unnest(ARRAY[`+quoteLiteralList(q.guesses)+`]) AS guess`))
 	}
 	if q.listsAllSettings && len(c.calledFunctions) > 0 && in.Catalogs == CanReadAllCatalogs {
 		parts = append(parts, functionSourcesQuery(c.calledFunctions))
@@ -254,6 +259,16 @@ func (c *PossibleChanges) BuildInspection(kept SessionState, in InspectionCondit
 	q.SettingsSQL = strings.Join(parts, " UNION ALL ")
 	c.LastInspection = q
 	return q
+}
+
+// guessesFor returns the sorted names that an Inspection tries as custom settings.
+func (c *PossibleChanges) guessesFor(in InspectionConditions) []string {
+	names := slices.Clone(c.guessedNames)
+	if c.MayHaveEffect(sqltext.RunsUnseenCode) {
+		names = append(names, in.KnownSettings...)
+	}
+	slices.Sort(names)
+	return slices.DeleteFunc(slices.Compact(names), in.isDenied)
 }
 
 // hasUnclearReset reports whether a statement had a reset whose outcome only the list of all settings can show. After an error or a

@@ -123,7 +123,7 @@ func isWholeAndShort(m request.Message) bool { return m.IsComplete() && m.BodySi
 // mayAutoPrepare reports whether the request that begins with the Parse m could be sent a second time without the client noticing.
 func mayAutoPrepare(r *relay.ChunkForwarder, m request.Message) bool {
 	facts := r.LastSQL.Facts
-	isSingleRead := facts.Kind == sqltext.KindSelect && facts.Has(sqltext.SingleDML) && facts.Session == nil && r.Server.Idle()
+	isSingleRead := facts.Kind == sqltext.KindSelect && facts.Has(sqltext.SingleDML) && facts.IsSessionNeutral() && r.Server.Idle()
 	hasNoState := r.Session.Pins == 0 && r.Session.UninspectedChanges == nil
 	fitsJournal := len(r.Chunk) <= r.Route.Failover.MaxBytes && isWholeAndShort(m)
 	canBeRepeated := isSingleRead && hasNoState && fitsJournal

@@ -153,7 +153,7 @@ func (r *ChunkForwarder) lookUpBindSideEffects(name []byte) {
 	names := r.Session.PreparedNames
 	if len(name) == 0 && r.lastUnnamedParse.body != nil {
 		r.LookUpSideEffects(r.lastUnnamedParse.Text, r.lastUnnamedParse.HasParameterTypes)
-		r.lastUnnamedParse.hasNoSideEffects = r.SideEffects.Flags == 0 && r.LastSQL.Facts.Session == nil && r.LastSQL.Facts.Has(sqltext.SingleDML)
+		r.lastUnnamedParse.hasNoSideEffects = r.SideEffects.Flags == 0 && r.LastSQL.Facts.IsSessionNeutral() && r.LastSQL.Facts.Has(sqltext.SingleDML)
 		return
 	}
 	r.lastUnnamedParse.hasNoSideEffects = false // This statement may be DDL.
@@ -209,6 +209,9 @@ func (r *ChunkForwarder) noteBind(m request.Message, bind *request.Bind, facts s
 	}
 	if report != nil && facts.Session.SetsTempBuffers(bind.Parameter) {
 		r.tempBuffers.isResized = true
+	}
+	if report != nil {
+		r.followBoundSettingsRead(report.SettingsRead, bind)
 	}
 	facts.Session = report
 	r.noteStatementEffects(facts)

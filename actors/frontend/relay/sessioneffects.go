@@ -29,6 +29,9 @@ func (r *ChunkForwarder) noteStatementEffects(facts sqltext.Facts) {
 	if facts.Session == nil && r.SideEffects.Flags == 0 {
 		return
 	}
+	if facts.Session != nil {
+		r.followSettingsRead(facts.Session.SettingsRead)
+	}
 	r.noteRoleOrDatabaseDDL(facts)
 	r.suspectLoginChanges(facts, r.SideEffects.Flags)
 	r.NoteSessionEffects(facts.Session, &r.SideEffects)

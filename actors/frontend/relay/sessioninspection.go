@@ -48,6 +48,7 @@ func (l *Lease) NeedsInspection() bool {
 	}
 	query := session.UninspectedChanges.BuildInspection(session.SettingsAndPins(), state.InspectionConditions{
 		HadErrorOrRollback:     l.HadErrorOrRollback,
+		KnownSettings:          l.CatalogWatch().CustomSettingNames(),
 		ServerHasManyLocks:     l.serverHasManyLocks(),
 		InspectionRestrictions: *l.Backend.Session.InspectionRestrictions(),
 	})
@@ -164,6 +165,9 @@ func (l *Lease) ShouldRetryInspection(e *pgerr.Error) bool {
 	wasDroppedByAFunction := statements.HasInspection() && e.Code == pgerr.InvalidStatementName
 	statements.NoteInspection(false)
 	changes := l.Session.UninspectedChanges
+	if l.Backend.Session.InspectionRestrictions().SkipDeniedGuess(changes.LastInspection, e.Message) {
+		return true
+	}
 	lacksPrivilege := e.Code == pgerr.InsufficientPrivilege
 	if changes.LastInspection.NeedsResetPrivilege && (lacksPrivilege || e.Code == pgerr.CantChangeRuntimeParam) {
 		changes.NoteInspectionResetDenied()

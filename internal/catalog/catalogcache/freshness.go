@@ -76,6 +76,7 @@ type Watch struct {
 	checks                     []hostCheck
 	hiddenStateFoundAt         monotime.Time
 	settingHints, settingNames []string
+	settingsRead               []string
 
 	// fetchingSince is when the fetch that is under way began, and zero if there is none.
 	fetchingSince time.Time
