@@ -23,6 +23,7 @@ import (
 	"fencepost/internal/pgerr"
 	"fencepost/internal/role"
 	"fencepost/internal/sideconn"
+	"fencepost/internal/state"
 	"fencepost/internal/tlsconf"
 	"fencepost/internal/wire"
 )
@@ -100,8 +101,10 @@ type Login struct {
 	Warning   error
 	Origin    catalog.LoginState
 	Triggered StateLeftByLoginTriggers
-	left      map[string]string // the settings that connect_query left
-	identity  *role.Identity    // see Target.triesIdentity; nil if the server has not told it
+	// Defaults are the values with which the session has begun.
+	Defaults state.Defaults
+	left     map[string]string // the settings that connect_query left
+	identity *role.Identity    // see Target.triesIdentity; nil if the server has not told it
 
 	// GuardRows are the rows of codeguard.LoginQuery, if Target.IsGuarded is set.
 	GuardRows [][][]byte
@@ -314,7 +317,8 @@ func prepare(ctx context.Context, c *pgconn.PgConn, t Target) (*Login, error) {
 	}
 	return &Login{Conn: h.Conn, Params: h.ParameterStatuses, PID: h.PID, Secret: h.SecretKey, Proof: proof, Query: query, Warning: warning, left: left,
 		Origin: found.catalogInfo, Triggered: found.triggerState, Serializable: found.catalogInfo.DefaultsToSerializable,
-		GuardRows: guardRows, identity: identity, keeper: t.TLS, serverName: t.Name, timeout: t.Timeout}, nil
+		Defaults: found.catalogInfo.DefaultsWith(t.Params), GuardRows: guardRows,
+		identity: identity, keeper: t.TLS, serverName: t.Name, timeout: t.Timeout}, nil
 }
 
 // dialFunc connects with t's socket options, and agrees on TLS.

@@ -11,6 +11,7 @@ import (
 	"fencepost/actors/frontend/shared"
 	"fencepost/actors/frontend/standby"
 	"fencepost/actors/lane/pool"
+	"fencepost/internal/monotime"
 	"fencepost/internal/state"
 )
 
@@ -46,6 +47,8 @@ type leaseState struct {
 
 	timeout     queryTimeout
 	clientStall clientStall
+	// reconnectedAt is lane.Granted.ReconnectedAt.
+	reconnectedAt monotime.Time
 	// isTimingTransaction is set while the time since Frontend.txBegan counts as a transaction in the statistics.
 	isTimingTransaction bool
 	// pinsAreChecked is set by checkPins, and cleared when the next request is answered. checkedPins is the latest result of checkPins.

@@ -86,12 +86,16 @@ func (f *Frontend) backendLoginNeedsCheck() bool {
 	return hasOtherRoles && verifiedAt <= f.attempt.Enqueued
 }
 
-// matchClientRoles lets the client keep the database roles that it got at its login, even if this server connection got other roles at its
+// matchClientRoles lets the client keep the roles and defaults that it got at its login, even if this server connection got others at its
 // own login. In that case a read on a standby falls back to the primary instead. The session ends if the client's role has been dropped and
 // created again. The next step is syncSettings.
 func (f *Frontend) matchClientRoles() {
 	l, session := f.lease, &f.session
 	if l.standbyRead != nil && f.startup == nil && l.standbyRead.FallBackIfServersDiffer() {
+		return
+	}
+	if f.startup == nil && f.matchClientDefaults() && l.standbyRead != nil { // The read was routed under the client's earlier settings.
+		l.standbyRead.FallBackBeforeSending(reads.DefaultsDiffer)
 		return
 	}
 	switch {

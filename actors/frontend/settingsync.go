@@ -116,6 +116,8 @@ func (f *Frontend) onSettingsSyncFailed(c settingsync.Change, e *pgerr.Error) {
 		f.retry(unusableConnection, pool.Broken) // EXECUTE may be revoked on the functions that remove these leftovers
 	case f.mayGetTempBuffersElsewhere(e):
 		f.retry(unusableConnection, pool.Broken)
+	case f.releaseRefusedDefault(e.Message):
+		f.syncSettings()
 	case c.LeftoversToRemove.Has(serversession.FDWSessions): // postgres_fdw may be too old, or the role may lack a privilege.
 		f.retry(unusableConnection, pool.Broken)
 	case !canBeReset && c.From != b.Session.LoginDefaults().UnreportedSettings:

@@ -28,9 +28,10 @@ type parcel struct {
 
 // orders are the broadcasts that a loop has received. Loops act on one at different moments, so a parcel may miss it on both sides.
 type orders struct {
-	replaced map[string]time.Time // the last RECONNECT or PAUSE, by database; "" is all
-	resolved map[string]*Resolved // by name
-	recount  time.Time            // when a restarted shard last asked for the connections
+	replaced    map[string]time.Time     // the last RECONNECT or PAUSE, by database; "" is all
+	reconnected map[string]monotime.Time // the last RECONNECT alone, for lanes that are made or restarted later
+	resolved    map[string]*Resolved     // by name
+	recount     time.Time                // when a restarted shard last asked for the connections
 }
 
 // giveIdle hands one idle connection over; false if none can go.

@@ -11,6 +11,7 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
+	"fencepost/internal/monotime"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/sideconn"
 )
@@ -27,6 +28,7 @@ func (l *Lane) control(v Verb) {
 		l.resumed = l.now()
 	case Reconnect:
 		l.replaced, ev = time.Now(), pool.Reconnect{}
+		l.reconnectedAt = monotime.Now()
 	case Drain:
 		l.draining, ev = true, pool.Drain{}
 	case Kill:
@@ -65,6 +67,9 @@ func (l *Lane) reload(spec *PoolSpec) {
 	l.yieldPermit()
 	if old.opensLike(spec) {
 		return
+	}
+	if old.DBName != spec.DBName {
+		l.reconnectedAt = monotime.Now()
 	}
 	var waiters []*Checkout
 	for _, hp := range l.hostPools {

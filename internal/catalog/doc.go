@@ -31,6 +31,7 @@
 //	writecheck.go                  whether SQL can write; noeffectbuiltins.go knows the built-in functions that cannot
 //	guesswithoutcatalog.go         what is assumed about a database whose catalog has not been fetched
 //	recordandrechecklogin.go       what a server decides at a login, and whether a new login would begin in the same way
+//	session_defaults.go            the values with which a login begins
 //
 // With FetchOptions.ForStandbyReads, a Catalog also knows which reads are standby-safe: a standby answers them as the primary would. A
 // ReadClassifier decides that for each text.

@@ -91,13 +91,15 @@ const (
 var UserMappingQuery = loginPrologue + noUserMappingQuery
 
 // LoginStateQuery returns the rows for ParseLoginState. It is one transaction.
-var LoginStateQuery = loginPrologue + sessionQuery + clusterIDQuery + userQuery + serverEnvQuery + collationsQuery + fdwQuery + preloadsQuery + roleDefaultsQuery
+var LoginStateQuery = loginPrologue + sessionQuery + clusterIDQuery + userQuery + serverEnvQuery + collationsQuery + fdwQuery + preloadsQuery +
+	defaultValuesQuery + roleDefaultsQuery
 
 // LoginStateQueryParts are separate queries that each return one row of LoginStateQuery. They are for a server that refuses some parts of
 // that query, because privileges on its system catalogs are revoked.
 var LoginStateQueryParts = []string{
 	loginPrologue + sessionQuery, loginPrologue + clusterIDQuery, loginPrologue + userQuery, loginPrologue + serverEnvQuery,
-	loginPrologue + collationsQuery, loginPrologue + fdwQuery, loginPrologue + preloadsQuery, loginPrologue + roleDefaultsQuery,
+	loginPrologue + collationsQuery, loginPrologue + fdwQuery, loginPrologue + preloadsQuery, loginPrologue + defaultValuesQuery,
+	loginPrologue + roleDefaultsQuery,
 }
 
 // LoginUserAndRole identifies the user and the role with which a session begins. The zero value means unknown.
@@ -141,6 +143,7 @@ type LoginState struct {
 	preloadedLibraries, preloadedPlugins []string
 	settingsDigest                       string
 	permittedDefaultRoles                int
+	defaultValues                        *state.DefaultValues // nil if the server has refused defaultValuesQuery
 	// hasUserRow, hasFDWRow and hasDefaultsRow say that the server has answered userQuery, fdwQuery and roleDefaultsQuery.
 	hasUserRow, hasFDWRow, hasDefaultsRow bool
 }
@@ -178,6 +181,8 @@ func ParseLoginState(rows [][][]byte, trip RoundTrip) (l LoginState) {
 			l.preloadedPlugins = state.ParseLibraryList(string(row[3]))
 		case isLoginRow(row, "unmapped", 2):
 			l.LacksUserMapping = string(row[1]) == "t"
+		case isLoginRow(row, "values", 4):
+			l.defaultValues = parseDefaultValues(row)
 		case isLoginRow(row, "defaults", 5):
 			l.hasDefaultsRow = true
 			l.HasConnectionLimit = l.HasConnectionLimit || string(row[2]) == "t"

@@ -14,7 +14,7 @@ import (
 type SessionState struct {
 	Settings Settings
 	Pins     Pins
-	// StartupSettings are the settings of the client's startup packet. Only BuildInspection reads them.
+	// StartupSettings are the settings of the client's startup packet.
 	StartupSettings Settings
 }
 

@@ -8,6 +8,7 @@ import (
 	"fencepost/actors/backend/serversession"
 	"fencepost/actors/frontend/cancelkey"
 	"fencepost/internal/catalog"
+	"fencepost/internal/monotime"
 	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/state"
@@ -39,6 +40,12 @@ type SessionState struct {
 	LoginResponse *LoginResponse
 	// Identity is the login identity of the client's last server connection, or of the connection on which its login response was based.
 	Identity serversession.InternedLoginIdentity
+
+	// Defaults are the server's defaults with which the client's session began. They come from a login or a lease at DefaultsTakenAt.
+	Defaults        state.Defaults
+	DefaultsTakenAt monotime.Time
+	// KeptDefaults is nil until the client gets a connection with other defaults. Its values are among the StartupSettings.
+	KeptDefaults *state.KeptDefaults
 
 	// LastBackend is the ID of the server connection that the client had last. Once the client has called nextval(), a standby's connection
 	// that runs only reads checked against the catalog does not count.
@@ -130,6 +137,13 @@ func (s *SessionState) UserRoleAndShardHash(c *Client) cancelkey.RoleHash {
 // SettingsAndPins returns what the client keeps from one transaction to the next.
 func (s *SessionState) SettingsAndPins() state.SessionState {
 	return state.SessionState{Settings: s.Settings, Pins: s.Pins, StartupSettings: s.StartupSettings}
+}
+
+// ChangeSettings lets a function change the Settings and the StartupSettings.
+func (s *SessionState) ChangeSettings(change func(*state.SessionState)) {
+	changed := s.SettingsAndPins()
+	change(&changed)
+	s.Settings, s.StartupSettings = changed.Settings, changed.StartupSettings
 }
 
 // OutputFormats returns the settings that decide how a server writes values for this client.

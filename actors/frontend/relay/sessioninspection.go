@@ -256,6 +256,7 @@ func (l *Lease) updateSessionState(answer *state.InspectionResult) {
 	l.InspectionIsPrecautionary = false
 
 	b.Session.NoteSettings(kept.Settings, 0)
+	session.KeptDefaults.NoteChanges(session.UninspectedChanges)
 	session.UninspectedChanges = nil
 	session.Pins = kept.Pins
 	session.Settings = kept.Settings.Beside(session.StartupSettings, isReported) // A function may have reset the startup settings.

@@ -80,6 +80,8 @@ func TestFreshReadsWithoutAConnection(t *testing.T) {
 	g.stays(t, c, "serializable")
 	c.Asks(t, "BEGIN READ ONLY; SHOW transaction_isolation; COMMIT", "serializable")
 	g.SQL("ALTER DATABASE e2e RESET ALL")
+	Must(t, g.Cluster.CatchUp(t.Context()))
+	g.Command("RECONNECT") // Until then, the client keeps its level.
 	g.diverted(t, c, oneRow, Query(readCounter))
 
 	// The primary's default is not the standby's.
