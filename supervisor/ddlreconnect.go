@@ -19,7 +19,8 @@ import (
 func (t *tree) reconnectAfterDDL(s sqltext.DatabaseRoleTarget) {
 	t.reconnectLocalPools(s)
 	if t.fleet != nil {
-		t.s.system.Root.Send(t.fleet, &cluster.Operate{Verb: admin.RenewConnectionsVerb, Args: []string{t.s.boot, s.Database, s.Role, strconv.FormatBool(s.NeedsUnusedDatabase)}})
+		args := []string{t.s.boot, s.Database, s.Role, strconv.FormatBool(s.NeedsUnusedDatabase), strconv.FormatBool(s.ChangesOnlyConnect)}
+		t.s.system.Root.Send(t.fleet, &cluster.Operate{Verb: admin.RenewConnectionsVerb, Args: args})
 	}
 }
 
@@ -27,7 +28,12 @@ func (t *tree) reconnectAfterDDL(s sqltext.DatabaseRoleTarget) {
 // ignores it.
 func (t *tree) handleReconnectBroadcast(args []string) {
 	if len(args) >= 4 && args[0] != t.s.boot {
-		t.reconnectLocalPools(sqltext.DatabaseRoleTarget{Database: args[1], Role: args[2], NeedsUnusedDatabase: args[3] == "true"})
+		t.reconnectLocalPools(sqltext.DatabaseRoleTarget{
+			Database:            args[1],
+			Role:                args[2],
+			NeedsUnusedDatabase: args[3] == "true",
+			ChangesOnlyConnect:  len(args) > 4 && args[4] == "true", // The previous release sends four arguments.
+		})
 	}
 }
 

@@ -62,10 +62,10 @@ func answersFence(typ byte) bool {
 // fenceRows takes rows of the answer.
 func (b *Backend) fenceRows(a *conversation.Answer) {
 	f := b.fence
+	f.rows++
 	if f.check {
 		return
 	}
-	f.rows++
 	body := a.Body()
 	if f.rows > 1 || a.IsUnfinished || wire.HeaderSize+len(body) < len(a.Bytes) {
 		f.fail(errNotOneRow)
@@ -116,7 +116,7 @@ func (b *Backend) fenceDone() {
 		f.proof.Answered = answered
 		b.setProof(f.proof)
 	}
-	b.send(&Fenced{Backend: b, ID: f.id, Asked: f.asked, Answered: answered, Err: f.err})
+	b.send(&Fenced{Backend: b, ID: f.id, Asked: f.asked, Answered: answered, HasRows: f.rows > 0, Err: f.err})
 }
 
 func (b *Backend) setProof(p *Proof) {

@@ -36,7 +36,7 @@ type (
 		ID uint64
 		// Brief: role.AuroraRecheckQuery is asked first. If its answer agrees with the proof, that stays as it is, with its times.
 		Brief bool
-		// Check: the server gets Query instead (server_check_query). Its rows are dropped, and the proof stays.
+		// Check: the server gets Query instead, such as server_check_query. Its rows are dropped, and the proof stays.
 		Check bool
 		Query string
 	}
@@ -92,6 +92,7 @@ type (
 		Backend         *Backend
 		ID              uint64
 		Asked, Answered time.Time
+		HasRows         bool
 		Err             error
 	}
 	// Hinted says that the server said something on this connection that puts its role in question: a write refused as

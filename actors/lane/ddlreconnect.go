@@ -17,19 +17,26 @@ const (
 )
 
 // reconnectForDDL replaces the lane's connections, either because they would block a statement such as DROP DATABASE, or because they
-// logged in before a statement that changes logins.
+// logged in before a statement that changes logins. After a change of the privilege CONNECT, the server is asked first.
 func reconnectForDDL(l *Lane, m *Renew) {
-	l.replaced = time.Now()
-	if m.Subject.NeedsUnusedDatabase {
+	switch {
+	case m.Subject.NeedsUnusedDatabase:
 		keepDatabaseFreeUntil(l, l.loop.Now().Add(keepDatabaseFreeFor))
-	} else {
-		l.params.doubted.Store(true)
+		l.replaced = time.Now()
+		l.all(func(hp *hostPool) { hp.step(pool.Reconnect{}) })
+	case m.Subject.ChangesOnlyConnect:
+		l.all((*hostPool).doubtConnectPrivilege)
+	default:
+		replaceAfterLoginChange(l)
 	}
+}
+
+func replaceAfterLoginChange(l *Lane) {
+	l.replaced = time.Now()
+	l.params.doubted.Store(true)
 	l.all(func(hp *hostPool) {
 		hp.step(pool.Reconnect{})
-		if !m.Subject.NeedsUnusedDatabase { // The statement may have fixed the cause of failed logins.
-			hp.clearLoginFailures()
-		}
+		hp.clearLoginFailures() // The statement may have fixed the cause of failed logins.
 	})
 }
 

@@ -21,7 +21,7 @@ type fence struct {
 	closeAt  time.Time      // when the connection is given up
 	isSlow   bool           // it was counted as FenceSlow
 	co       *Checkout      // nil: it waits elsewhere, or has left
-	check    *backend.Fence // server_check_query takes the place of the question; nil: it does not
+	check    *backend.Fence // server_check_query or connectCheck takes the place of the question; nil: it does not
 	brief    bool           // see grant.Brief
 }
 
@@ -71,13 +71,15 @@ func (e *entry) isStillProven() bool {
 	return !l.spec.Shard.HasDoubt() && l.spec.Shard.Current() == l.view
 }
 
-// ask fences a backend for the checkout that is to get it.
+// ask fences a backend for the checkout that is to get it. co is nil for a backend that is lent.
 func (e *entry) ask(co *Checkout, check *backend.Fence, brief bool) {
 	now := e.hp.lane.loop.Now()
-	f := &fence{began: now, deadline: co.Deadline.ToTime(), closeAt: now.Add(grant.Limit), co: co, check: check, brief: brief}
-	if co.Deadline == 0 {
-		f.deadline = f.closeAt
-	} else if f.deadline.After(f.closeAt) {
+	f := &fence{began: now, closeAt: now.Add(grant.Limit), co: co, check: check, brief: brief}
+	f.deadline = f.closeAt
+	if co != nil && co.Deadline != 0 {
+		f.deadline = co.Deadline.ToTime()
+	}
+	if f.deadline.After(f.closeAt) {
 		f.closeAt = f.deadline
 	}
 	e.sendFence(f)
@@ -104,6 +106,10 @@ func (l *Lane) fenced(m *backend.Fenced) {
 		return // of a lane before this one
 	}
 	f := e.endFence()
+	if f.check == connectCheck {
+		e.onConnectCheckResult(f.co, m)
+		return
+	}
 	if f.check != nil {
 		e.onServerCheckResult(f.co, m.Err)
 		return

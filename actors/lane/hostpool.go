@@ -46,8 +46,10 @@ type hostPool struct {
 	awaitsExtra  bool // the ledger may offer it a permit for an extra connection
 
 	checkWasLate time.Time // when a checkout last stopped waiting for server_check_query
-	diversions   routedReadState
-	outside      []*entry // connections that have left the pool and are still open (abandonedrequestconns.go)
+	// connectDoubtedFrom is the ID of the first fence whose answer can confirm the privilege CONNECT. It is 0 if there is no doubt.
+	connectDoubtedFrom uint64
+	diversions         routedReadState
+	outside            []*entry // connections that have left the pool and are still open (abandonedrequestconns.go)
 }
 
 func newHostPool(l *Lane, host string) *hostPool {

@@ -12,6 +12,8 @@ type DatabaseRoleTarget struct {
 	// NeedsUnusedDatabase is set if the statement fails while the database has other sessions. If it is not set, the statement changes the
 	// outcome of logins once it has committed.
 	NeedsUnusedDatabase bool
+	// ChangesOnlyConnect is set for a GRANT or REVOKE of the privilege CONNECT, which matters only to the roles that gain or lose it.
+	ChangesOnlyConnect bool
 }
 
 // MatchesConnection reports whether the target may include a connection to the given database as the given user.
@@ -117,7 +119,7 @@ func (r *analyzer) findConnectGrantTargets(l Lexer, head Token) {
 	}
 	for _, database := range databases {
 		for _, role := range roles {
-			r.addDDLTarget(DatabaseRoleTarget{Database: database, Role: role}, ChangesLogins)
+			r.addDDLTarget(DatabaseRoleTarget{Database: database, Role: role, ChangesOnlyConnect: true}, ChangesLogins)
 		}
 	}
 }
