@@ -25,7 +25,7 @@
 //	plannerandtypeinputcalls.go    adds the code that the planner evaluates, and the code that functions such as pg_input_is_valid run
 //	statefulcodereport.go          lists the code that makes statements more expensive
 //	addtableswithoutrebuild.go     adds plain tables to a Catalog without a full build
-//	effectssinceoldcatalog.go      the lasting side effects that one Catalog shows and an earlier one did not
+//	new_hidden_state.go            whether a Catalog shows hidden state that an earlier one did not
 //	builtinfunctions.go            the effects of PostgreSQL's own functions; extensioneffects.go has those of C and other languages
 //	externaleffects.go             which code may have effects that a rollback does not undo
 //	writecheck.go                  whether SQL can write; noeffectbuiltins.go knows the built-in functions that cannot

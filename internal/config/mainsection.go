@@ -140,8 +140,8 @@ type Fencepost struct {
 	// transaction. "text" checks only when the client's own SQL changes the session, and never reads the catalog. With "text",
 	// state from triggers and functions reaches the next client, as in PgBouncer. See docs/session-state.md.
 	SessionIsolation SessionIsolation `key:"session_isolation" default:"auto" reload:"yes" compare:"behaviour"`
-	// How often Fencepost checks a database's catalog for DDL that did not pass through this process. It lengthens the interval
-	// if the checks would use more than 1% of a server core. SHOW CATALOG has the actual interval.
+	// How often Fencepost checks a database's catalog for changes that nothing else has shown, such as new defaults of a role.
+	// It lengthens the interval if the checks would use more than 1% of a server core. SHOW CATALOG has the actual interval.
 	CatalogInterval time.Duration `key:"catalog_interval" default:"10s" min:"100ms" max:"1h" reload:"yes" compare:"none"`
 	// Memory limit for the cached catalogs of all databases together. A database whose catalog does not fit still works, but its
 	// sessions are checked and reset after every transaction. 0 is no limit.

@@ -36,9 +36,11 @@ func catalogReads(l *Lab) string {
 	return ""
 }
 
+// The guard cannot tell such DDL from DDL on a direct connection, so with the default isolation the catalog is checked.
 func TestPlainMigrationCausesNoCatalogRead(t *testing.T) {
 	t.Parallel()
 	l, migration, other := newSharedConnection(t, "", migratedSchema)
+	l.Set(`session_isolation = "catalog"`)
 	reads := catalogReads(l)
 	for _, ddl := range []string{
 		`ALTER TABLE t ADD COLUMN c int`,
