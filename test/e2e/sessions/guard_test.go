@@ -115,7 +115,7 @@ func TestNewCodeBeforeAFlushOfStatistics(t *testing.T) {
 			t.Run(version+" "+kind.name, func(t *testing.T) {
 				t.Parallel()
 				l := startGuardLab(t, version)
-				l.migrate("CREATE VIEW migrated AS SELECT " + flush + "::text")
+				l.migrate("CREATE VIEW migrated AS SELECT " + flush + "::text; GRANT SELECT ON migrated TO PUBLIC")
 				l.owner.Does(t, "TABLE migrated")
 				l.trustsCatalog()
 				l.SQL(kind.ddl)

@@ -39,8 +39,10 @@ func catalogReads(l *Lab) string {
 // The guard cannot tell such DDL from DDL on a direct connection, so with the default isolation the catalog is checked.
 func TestPlainMigrationCausesNoCatalogRead(t *testing.T) {
 	t.Parallel()
-	l, migration, other := newSharedConnection(t, "", migratedSchema)
-	l.Set(`session_isolation = "catalog"`)
+	l := NewLab(t, "", "default_pool_size = 1", CatalogStaysKnown, `lastval_wait = "0s"`, `session_isolation = "catalog"`)
+	l.SQL(migratedSchema)
+	migration, other := MustLogin(t, l.Transaction()), MustLogin(t, l.Transaction())
+	l.KnowsCatalog(migration)
 	reads := catalogReads(l)
 	for _, ddl := range []string{
 		`ALTER TABLE t ADD COLUMN c int`,
