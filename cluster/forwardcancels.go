@@ -49,7 +49,7 @@ func (f *fleet) forwardCancel(now time.Time, msg *CancelFor) {
 	if f.sendCancelToKeyIssuers(now, cancel) {
 		return
 	}
-	if awaitsReplies := msg.Answer != nil; awaitsReplies && f.meta.hasUsedPeerID(cancel.PeerID) {
+	if awaitsReplies := msg.Answer != nil; awaitsReplies && f.meta.isAddressedBy(cancel.PeerID) {
 		cancel.Done() // The sender was only checking that no other member has this member's peer ID, so this does not count as a dropped cancel.
 		return
 	}
@@ -142,7 +142,7 @@ func (f *fleet) sendCancel(now time.Time, to *member, cancel CancelFor, done fun
 // is never forwarded again.
 func (f *fleet) cancelArrived(ctx actor.Context, now time.Time, from *member, l *message) {
 	e := &servedRequest{from: from, request: l.request, deadline: now.Add(CancelAckTimeout), cancel: true}
-	if !f.meta.hasUsedPeerID(l.peerID) || f.attached.Cancels == nil {
+	if !f.meta.isAddressedBy(l.peerID) || f.attached.Cancels == nil {
 		f.counts.cancelsUnknown++
 		f.respond(e, &OperationDone{})
 		return

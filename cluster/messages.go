@@ -114,7 +114,7 @@ type (
 	// One for a member that does not appear within earlyCancelWait, or that has too many to deal with already, is dropped
 	// and counted. It is never passed on twice. Key is what the client sent, or a request about a process ID.
 	CancelFor struct {
-		PeerID uint32
+		PeerID uint32 // or EveryMember
 		Key    []byte
 		// Done is called, at least once and from any goroutine, when it has been dealt with by the member it is for: when
 		// nothing more will be sent on its behalf. In what is sent to the fleet it may be nil; it is called there, too, when

@@ -23,6 +23,14 @@ func (m *meta) hasUsedPeerID(peerID uint32) bool {
 	return peerID != 0 && (m.PeerID == peerID || slices.Contains(m.FormerPeerIDs[:], peerID))
 }
 
+// EveryMember is the PeerID of a CancelFor that concerns all members. No member has this ID.
+const EveryMember = 1 << 16
+
+// isAddressedBy reports whether a CancelFor with this PeerID concerns the member.
+func (m *meta) isAddressedBy(peerID uint32) bool {
+	return peerID == EveryMember || m.hasUsedPeerID(peerID)
+}
+
 // mustYieldPeerIDTo reports whether m must give up its peer ID because other has the same ID. Only a random ID is ever given up. If both
 // IDs are random, exactly one of the two members yields.
 func (m *meta) mustYieldPeerIDTo(other *meta) bool {
@@ -61,7 +69,7 @@ func (r *roster) freePeerID() uint32 {
 
 // cancelKeyIssuers returns the other live members that may have issued a cancel key with the given peer ID.
 func (r *roster) cancelKeyIssuers(peerID uint32) []*member {
-	all := slices.DeleteFunc(r.others(), func(m *member) bool { return !m.hasUsedPeerID(peerID) })
+	all := slices.DeleteFunc(r.others(), func(m *member) bool { return !m.isAddressedBy(peerID) })
 	return slices.DeleteFunc(slices.Clone(all), func(m *member) bool { return slices.ContainsFunc(all, m.isEarlierRunOf) })
 }
 

@@ -38,6 +38,7 @@ import (
 	"fencepost/actors/backend/codeguard"
 	"fencepost/actors/backend/prepared"
 	"fencepost/actors/backend/receipt"
+	"fencepost/actors/backend/reportedpid"
 	"fencepost/actors/backend/serversession"
 	"fencepost/internal/conversation"
 	"fencepost/internal/eventloop"
@@ -97,6 +98,8 @@ type Backend struct {
 	statements prepared.Cache // prepared on the server under names of ours
 	// Guard finds out whether the server process may have run code that the catalog lacks.
 	Guard codeguard.Guard
+
+	reportedPID *reportedpid.Process // see ReportedPID
 
 	// These follow the server's bytes (stream.go).
 	conversation conversation.Conversation
@@ -287,6 +290,7 @@ func (b *Backend) shut() {
 	}
 	b.fence = nil
 	b.statements.Drop()
+	b.reportedPID.Remove()
 }
 
 // stop is shut for an actor that stops, perhaps after a panic. A holder that it still has loses the connection.

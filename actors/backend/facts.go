@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"fencepost/actors/backend/prepared"
+	"fencepost/actors/backend/reportedpid"
 	"fencepost/internal/conversation"
 )
 
@@ -19,6 +20,12 @@ func (b *Backend) Conversation() *conversation.Conversation { return &b.conversa
 
 // Statements are those that are prepared on the server under Fencepost's names. The holder tells them of every message about one.
 func (b *Backend) Statements() *prepared.Cache { return &b.statements }
+
+// ReportedPID is nil until pg_backend_pid() has reported the server process to a client.
+func (b *Backend) ReportedPID() *reportedpid.Process { return b.reportedPID }
+
+// SetReportedPID is called by the holder at the first such report. The backend removes p from its registry when the connection ends.
+func (b *Backend) SetReportedPID(p *reportedpid.Process) { b.reportedPID = p }
 
 // AllowWrites is called by the lane. It says whether the server is the elected primary for the present or next holder.
 func (b *Backend) AllowWrites(allowed bool) { b.writes = allowed }

@@ -36,6 +36,7 @@ func (b *Backend) Pack() *Parcel {
 	next.Cancels.leases = b.deps.Leases()
 	next.conn = nil
 	b.phase, b.conn, b.statements = gone, nil, prepared.Cache{}
+	b.reportedPID = nil
 	return &Parcel{next, socket}
 }
 
@@ -73,6 +74,7 @@ func (p *Parcel) Open(h Home) (err error) {
 
 // Close ends the connection with a Terminate. It runs on loop.
 func (p *Parcel) Close(loop eventloop.Loop) {
+	p.Backend.reportedPID.Remove()
 	if c, err := loop.Adopt(p.socket, p.Backend, nil); err == nil {
 		c.Write(terminate)
 		c.Close()

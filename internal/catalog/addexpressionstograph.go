@@ -194,6 +194,7 @@ func analyzeFunctionSource(c *bodyAnalysis, body []byte, language string) {
 	} else {
 		r.analyzeOtherLanguage(language)
 	}
+	c.flags |= findSystemMentions(body)
 	r.guessSettingNames()
 	c.findSettingReads(body)
 	if c.flags&(RunsOpaqueCode|FunctionMayRunDDL) != 0 && sqltext.MayChangeLogins(body) {

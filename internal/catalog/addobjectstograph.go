@@ -22,6 +22,8 @@ func (b *graphBuilder) addRow(r resultRow, body *analyzedBody) {
 		if does := effectsOfBuiltin(name) &^ sessionDependent; does != 0 {
 			b.c.builtinEffects[r.oid(1)] = does
 		}
+	case rowSystemView: // Its name is not registered, because a readable name with effects would turn off tryFastPath in every database.
+		b.addFlags(b.relationNode(r.oid(1), useRead), findSystemMentions(r.column(2)))
 	case rowSetting:
 		b.c.userSettable[strings.ToLower(r.text(1))] = r.isTrue(2)
 	case rowFunction:

@@ -59,6 +59,7 @@ const (
 	rowCachedSequence  = 'S'
 	rowCode            = 'X'
 	rowIndexType       = 'm'
+	rowSystemView      = 'v'
 	// These rows are fetched only with FetchOptions.ForStandbyReads.
 	rowSystemRelation   = 's'
 	rowBuiltinOperator  = 'o'
@@ -96,6 +97,7 @@ var commonRowsQuery = `SELECT 'L', oid, ` + escapedSQL(`lanname`) + ` FROM pg_la
 	`SELECT 'm' FROM pg_am WHERE oid >= '16384';` +
 	`SELECT 'B', oid, proname, CASE prolang WHEN 12 THEN prosrc END FROM pg_proc WHERE oid < 16384 AND provolatile <> 'i';` +
 	`SELECT 'G', ` + escapedSQL(`name`) + `, context = 'user' FROM pg_show_all_settings() WHERE context = 'user' OR strpos(name, '.') > 0;` +
+	`SELECT 'v', oid, relname FROM pg_class WHERE relname = ANY (` + sqlArrayLiteral(mentionedSystemViews) + `) AND relnamespace = 11;` +
 	`SELECT 'R', oid, relname, relnamespace, relkind, false FROM pg_class WHERE relname = 'pg_settings' AND relnamespace = 11;`
 
 // standbySafetyRowsQuery returns the further rows about built-in objects that only a ReadClassifier needs.

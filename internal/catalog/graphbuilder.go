@@ -198,7 +198,7 @@ func (b *graphBuilder) addBuiltinCall(to *bodyAnalysis, name string, f objectRef
 	case strings.Contains(slotCreatingFunctions, name) && f.thirdBoolArg == boolFalse:
 		to.flags |= sessionDependent | hasExternalEffect
 	default:
-		to.addEffect(flagsOfBuiltinCall(name, f), name)
+		to.addEffect(flagsOfBuiltinCall(name, f)|findSystemMentions([]byte(name)), name)
 	}
 }
 

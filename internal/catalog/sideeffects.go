@@ -83,6 +83,12 @@ const (
 	// AltersTable says that the client's text changes a table's columns or constraints, and adds no code (harmlessddl.go). The catalog stays
 	// current, but prepared statements may have another meaning afterwards. The console does not show this.
 	AltersTable
+	// ListsPreparedStatements, ReportsProcessID, ListsProcesses and SignalsProcess say that the database's code has the trait of that name
+	// in package sqltext. The console does not show them.
+	ListsPreparedStatements
+	ReportsProcessID
+	ListsProcesses
+	SignalsProcess
 
 	// convertsValues says that code converts values to or from text, or between date and time types.
 	convertsValues

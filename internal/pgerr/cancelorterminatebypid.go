@@ -39,3 +39,27 @@ func SignalUnconfirmed(id uint32) *Error {
 func NotTerminatedInTime(id uint32) *Error {
 	return &Error{Severity: SeverityWarning, Code: Warning, Message: fmt.Sprintf("backend with PID %d did not terminate in time", id)}
 }
+
+const serverProcessHint = "Use the driver's cancel function, or the process ID that the driver reports. " +
+	"Or find the process in pg_stat_activity in this session, and repeat the call."
+
+// ServerProcessAmbiguous is for the ID of a server process that may be serving another client than the caller means. id is 0 if the
+// statement computes the ID.
+func ServerProcessAmbiguous(id uint32) *Error {
+	detail := "The statement computes its process IDs without pg_stat_activity, so they may be from pg_backend_pid()."
+	if id != 0 {
+		detail = fmt.Sprintf("pg_backend_pid() has reported the ID %d to a client that is not using that process now.", id)
+	}
+	return &Error{Severity: SeverityError, Code: ObjectNotInPrerequisite,
+		Message: "cannot signal a server process that several clients of Fencepost share",
+		Detail:  detail,
+		Hint:    serverProcessHint}
+}
+
+// ServerProcessUnchecked is for the ID of a server process that a silent Fencepost process may be sharing among its clients.
+func ServerProcessUnchecked() *Error {
+	return &Error{Severity: SeverityError, Code: ObjectNotInPrerequisite,
+		Message: "could not check which client the server process is serving",
+		Detail:  "Another Fencepost process did not answer. No signal was sent.",
+		Hint:    serverProcessHint}
+}

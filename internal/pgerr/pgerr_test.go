@@ -130,6 +130,8 @@ func table() []row {
 		{"TerminatedByOtherClient", TerminatedByOtherClient(), f, "57P01", "terminating connection due to administrator command", false},
 		{"SignalDenied", SignalDenied(1), e, "42501", "permission denied to cancel or terminate a client of Fencepost", false},
 		{"SignalAmbiguous", SignalAmbiguous(1), e, "55000", "several clients of Fencepost have this process ID", false},
+		{"ServerProcessAmbiguous", ServerProcessAmbiguous(1), e, "55000", "cannot signal a server process that several clients of Fencepost share", false},
+		{"ServerProcessUnchecked", ServerProcessUnchecked(), e, "55000", "could not check which client the server process is serving", false},
 		{"SignalUnconfirmed", SignalUnconfirmed(1), e, "55000", "could not confirm that the client was cancelled or terminated", false},
 		{"NotTerminatedInTime", NotTerminatedInTime(1), "WARNING", "01000", "backend with PID 1 did not terminate in time", true},
 		{"AlreadyInTransaction", AlreadyInTransaction(), "WARNING", "25001", "there is already a transaction in progress", true},

@@ -11,8 +11,13 @@ func Analyze(text []byte, names NameVisitor) Facts { return analyze(text, names,
 
 func analyze(text []byte, names NameVisitor, m *SessionReportInterner) Facts {
 	l := NewLexer(text)
+	var mentions Traits
+	if len(l.text) <= MaxAnalyzedBytes {
+		mentions = FindSystemMentions(l.text)
+	}
 	f, ok := analyzeFastPath(l, m)
 	if ok && names == nil {
+		f.Traits |= mentions
 		return f
 	}
 	r := analyzer{Lexer: l, visitor: names, cache: m}
@@ -31,6 +36,7 @@ func analyze(text []byte, names NameVisitor, m *SessionReportInterner) Facts {
 	if r.Ambiguous && names != nil {
 		names.VisitName(NameUse{MayBeAnyName: true})
 	}
+	f.Traits |= mentions
 	return f
 }
 

@@ -145,6 +145,14 @@ const (
 	HasCopy
 	// FinishesByEndingTxn means that the last of several statements is a COMMIT or ROLLBACK that begins no further transaction.
 	FinishesByEndingTxn
+	// ListsPreparedStatements means that the text names pg_prepared_statements. Like all SystemMentions, the name may be in a string.
+	ListsPreparedStatements
+	// ReportsProcessID means that the text names pg_backend_pid().
+	ReportsProcessID
+	// ListsProcesses means that the text names pg_stat_activity, or a similar source of current process IDs.
+	ListsProcesses
+	// SignalsProcess means that the text names pg_cancel_backend() or pg_terminate_backend().
+	SignalsProcess
 )
 
 // TargetOption is the startup option by which a client asks for another kind of server than its database is configured for. PgDogRoleOption

@@ -314,7 +314,8 @@ func (r *analyzer) analyzeDoBody(body []byte, deeper bool) {
 			if in.Effects&LeavesInvisibleState != 0 || len(in.SettingNameParams) > 0 {
 				r.Effects |= LeavesInvisibleState
 			}
-		case t.Char == '(' && in.IsNamed(last, cancelBackend, terminateBackend): // They are as harmless as the harmlessCallNames.
+		case t.Char == '(' && in.IsNamed(last, cancelBackend, terminateBackend):
+			r.SignalsBackend = true
 		case t.Char == '(' && last.IsName() && !in.isInWordSet(last, harmlessCallNames):
 			name := in.Identifier(last)
 			r.Effects |= sessionBuiltins[name] & (LeavesInvisibleState | LeavesPermanentState | CreatesReplicationSlot)

@@ -36,7 +36,7 @@ var order = [][]string{
 	{"internal/auth"},
 	{"internal/auth/tokens", "internal/sideconn", "internal/supervision"},
 
-	{"actors/backend/cancellease", "actors/backend/receipt", "actors/backend/serversession", "cluster/readiness", "cluster/evidence"},
+	{"actors/backend/cancellease", "actors/backend/receipt", "actors/backend/reportedpid", "actors/backend/serversession", "cluster/readiness", "cluster/evidence"},
 	{"actors/backend/prepared", "actors/backend/cleanup", "cluster/membership", "cluster/fleetorders", "cluster/connquota", "cluster/configdrift"},
 	{"actors/monitor", "actors/backend", "cluster"},
 	{"actors/shard/lostcommits"},

@@ -127,7 +127,7 @@ func mayAutoPrepare(r *relay.ChunkForwarder, m request.Message) bool {
 	hasNoState := r.Session.Pins == 0 && r.Session.UninspectedChanges == nil
 	fitsJournal := len(r.Chunk) <= r.Route.Failover.MaxBytes && isWholeAndShort(m)
 	canBeRepeated := isSingleRead && hasNoState && fitsJournal
-	if !canBeRepeated || r.Session.PreparedNames == nil || r.Route.MaxPacketSize > 0 {
+	if !canBeRepeated || facts.Has(sqltext.SystemMentions) || r.Session.PreparedNames == nil || r.Route.MaxPacketSize > 0 {
 		return false
 	}
 	for _, feature := range r.Features {

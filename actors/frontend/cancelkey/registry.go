@@ -6,6 +6,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"github.com/rs/zerolog"
 
+	"fencepost/actors/backend/reportedpid"
 	"fencepost/cluster"
 	"fencepost/internal/wire"
 )
@@ -35,6 +36,8 @@ func NewRegistryState() *KeyTable {
 type Registry struct {
 	Log   zerolog.Logger
 	State *KeyTable
+	// ReportedPIDs are the server processes whose ID a client has asked for.
+	ReportedPIDs *reportedpid.Registry
 	// PeerID is the peer_id with which this process started, or 0 if it has none.
 	PeerID uint16
 	// ForwardToPeer forwards a cancel request to the process that issued its key, and calls done once when that has finished or failed. It

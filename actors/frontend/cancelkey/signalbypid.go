@@ -7,10 +7,12 @@ import (
 	"hash/maphash"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/cluster"
+	"fencepost/internal/monotime"
 	"fencepost/internal/wire"
 )
 
@@ -36,6 +38,9 @@ const (
 	Find SignalAction = iota
 	Cancel
 	Terminate
+	// CheckServerProcess asks every Fencepost process whether a signal for the ID of a server process is Ambiguous. It signals nobody.
+	// SenderRole has the reportedpid.ClusterHash. ClientTag has the nanoseconds since the sender has read pg_stat_activity, or 0 if it has not.
+	CheckServerProcess
 )
 
 // RoleHash is a hash of the names that identify a client's role. Clients with equal hashes may cancel or terminate each other.
@@ -58,7 +63,7 @@ type SignalResultFlags uint8
 const (
 	Done        SignalResultFlags = 1 << iota // a client was found, and the action was carried out
 	Denied                                    // a client was found that the sender may not signal
-	Ambiguous                                 // several clients have the process ID
+	Ambiguous                                 // several clients have the process ID, or share its server process
 	Unconfirmed                               // a process or a server has not answered
 )
 
@@ -69,9 +74,38 @@ type SignalForwarder func(*cluster.CancelFor) bool
 var clientSeed = maphash.MakeSeed()
 
 // dispatchSignal sends a signal to the sessions that have its process ID, and through the forwarders to other processes. It answers m with
-// the combined result. It searches all keys, because signals are too rare to be worth an index that every client would pay for.
+// the combined result.
 func (t *Registry) dispatchSignal(ctx actor.Context, m *SignalRequest, forwarders ...SignalForwarder) {
 	all := &resultCollector{pending: 1, answer: m.Answer}
+	peer := uint32(cluster.EveryMember)
+	if m.Action == CheckServerProcess {
+		all.add(t.checkServerProcess(m.Signal))
+	} else {
+		t.sendToSessions(ctx, m, all)
+		peer = uint32(PeerIDOf(wire.CancelKey{PID: m.ProcessID}))
+	}
+	for _, pass := range forwarders {
+		request := &cluster.CancelFor{PeerID: peer, Key: encode(m.Signal), Answer: all.addReply, Done: all.expectResult()}
+		if pass == nil || !pass(request) {
+			request.Done()
+		}
+	}
+	all.finishOne()
+}
+
+func (t *Registry) checkServerProcess(s Signal) SignalResult {
+	var listedAt monotime.Time
+	if s.ClientTag != 0 {
+		listedAt = monotime.Now().Add(-time.Duration(s.ClientTag))
+	}
+	if t.ReportedPIDs.AllowSignal(s.SenderRole, s.ProcessID, listedAt) {
+		return SignalResult{}
+	}
+	return SignalResult{Flags: Ambiguous}
+}
+
+// sendToSessions searches all keys, because signals are too rare to be worth an index that every client would pay for.
+func (t *Registry) sendToSessions(ctx actor.Context, m *SignalRequest, all *resultCollector) {
 	for key, session := range t.State.Sessions {
 		if key.Pid != m.ProcessID {
 			continue
@@ -86,20 +120,12 @@ func (t *Registry) dispatchSignal(ctx actor.Context, m *SignalRequest, forwarder
 			done()
 		}})
 	}
-	peer := PeerIDOf(wire.CancelKey{PID: m.ProcessID})
-	for _, pass := range forwarders {
-		request := &cluster.CancelFor{PeerID: uint32(peer), Key: encode(m.Signal), Answer: all.addReply, Done: all.expectResult()}
-		if pass == nil || !pass(request) {
-			request.Done()
-		}
-	}
-	all.finishOne()
 }
 
 // onRemoteSignal handles a signal from another process. It does not forward the signal to the fleet, so no forwarding loop can arise.
 func (t *Registry) onRemoteSignal(ctx actor.Context, m *cluster.CancelFor) {
 	var signal Signal
-	if !decode(m.Key, &signal) || signal.Action > Terminate {
+	if !decode(m.Key, &signal) || signal.Action > CheckServerProcess {
 		m.Done()
 		return
 	}

@@ -36,6 +36,8 @@ type SessionState struct {
 	StartupSettings state.Settings
 	// WarnedResets has the names of the StartupSettings for which the client was sent the warning pgerr.ResetInFunction.
 	WarnedResets map[string]bool
+	// KnownProcesses is nil until the client asks for the ID of a server process.
+	KnownProcesses *KnownProcesses
 	// LoginResponse is the response that the client got at its login. It is nil once a server connection has served the client.
 	LoginResponse *LoginResponse
 	// Identity is the login identity of the client's last server connection, or of the connection on which its login response was based.

@@ -184,6 +184,7 @@ func (l *Subscriptions) takeDeliverable() (out []byte, e *pgerr.Error) {
 		original, result := l.queue[taken], l.deliverable[taken]
 		if result.Err == nil {
 			out = append(out, result.Message...)
+			l.hideAmbiguousSender(out[len(out)-len(result.Message):], l.session.Pins != 0)
 		} else if _, listens := l.channels[original.Channel]; listens {
 			e = result.Err
 		}

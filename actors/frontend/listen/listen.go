@@ -2,6 +2,7 @@
 package listen
 
 import (
+	"bytes"
 	"errors"
 	"strconv"
 
@@ -24,7 +25,8 @@ type Subscriptions struct {
 	relay.BaseFeature
 	*client.Client
 	// lease is the client's current lease, or nil.
-	lease *relay.Lease
+	lease   *relay.Lease
+	session *client.SessionState
 
 	channels            map[string]bool // by name in the server's encoding; false while a channel is being handed over
 	backendListensToAll bool            // the leased connection listens to all of the client's channels
@@ -63,7 +65,7 @@ type Subscriptions struct {
 
 // New creates a client's Subscriptions at its first LISTEN, and adds them to the features of the client's current lease.
 func New(held *relay.Lease) *Subscriptions {
-	l := &Subscriptions{Client: held.Client, channels: map[string]bool{}, backendListensToAll: true}
+	l := &Subscriptions{Client: held.Client, session: held.Session, channels: map[string]bool{}, backendListensToAll: true}
 	l.noteEncodings(held.Backend)
 	l.JoinLease(held)
 	return l
@@ -345,6 +347,10 @@ func (l *Subscriptions) OnBackendNotification(m []byte) {
 		return
 	}
 	name := string(channel)
+	if l.session.KnownProcesses != nil {
+		m = bytes.Clone(m)
+		l.hideAmbiguousSender(m, true)
+	}
 	switch {
 	case name == l.Deps.MarkerChannel:
 		l.backendSawMarker = l.backendSawMarker || l.handoverID != 0 && string(payload) == strconv.FormatUint(l.handoverID, 10)

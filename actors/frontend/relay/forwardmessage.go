@@ -114,7 +114,7 @@ func (r *ChunkForwarder) checkText() *pgerr.Error {
 	case facts.Has(sqltext.UsesReadsOption):
 		r.rewriteReadsSetting(*m)
 	}
-	if MaySignalServerProcess(r.LastSQL.Facts) {
+	if facts := &r.LastSQL.Facts; facts.Session != nil && (MaySignalServerProcess(*facts) || r.CallsSignallingFunction(*facts, m.SQLText())) {
 		r.activator.OnLocalResponderNeeded()
 	}
 	mayReset := r.LastSQL.Facts.Has(sqltext.RestoresLoginSettings) || !m.IsComplete()
@@ -155,6 +155,9 @@ func (r *ChunkForwarder) noteInSessionMode(m *request.Message) {
 	if m.HasSQL() {
 		r.noteRoleOrDatabaseDDL(*facts)
 		r.noteTextInSessionMode(*facts)
+		if facts.Has(sqltext.SystemMentions) {
+			r.noteProcessIDs(catalog.FlagsOfMentions(facts.Traits), m.Type == wire.MsgParse && !m.IsUnnamedParse())
+		}
 	}
 	if m.Type == wire.MsgQuery {
 		r.noteMultiCommitStatement(*facts, catalog.CatalogUntrusted)

@@ -124,6 +124,9 @@ func (l *Lease) Begin(c *client.Client, session *client.SessionState, b *backend
 	l.activator = activator
 	l.Backend = b
 	l.Server = b.Conversation()
+	if p := b.ReportedPID(); p != nil {
+		p.BeginLease(c.ID, c.Now())
+	}
 	l.recordChangeBaseline()
 }
 
@@ -192,6 +195,7 @@ func (l *Lease) Release() {
 		feature.OnLeaseEnd()
 	}
 	l.endQueryStats()
+	l.releaseReportedPID()
 	if l.tempBuffers.isUsed {
 		l.recordTempBuffersOnBackend()
 	}

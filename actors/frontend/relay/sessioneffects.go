@@ -26,6 +26,9 @@ func (r *ChunkForwarder) noteStatementEffects(facts sqltext.Facts) {
 	if r.mayHaveResetInFunction {
 		r.noteSetLocalAfterReset(facts)
 	}
+	if facts.Has(sqltext.SystemMentions) || r.SideEffects.Flags&catalog.SystemMentions != 0 {
+		r.noteProcessIDs(r.SideEffects.Flags|catalog.FlagsOfMentions(facts.Traits), false)
+	}
 	if facts.Session == nil && r.SideEffects.Flags == 0 {
 		return
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"fencepost/actors/backend/serversession"
+	"fencepost/internal/catalog"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
@@ -129,6 +130,7 @@ func (r *ChunkForwarder) addExecuteTargetEffects(name string) {
 	outer := r.SideEffects
 	r.lookUpBindSideEffects([]byte(name))
 	r.SideEffects.Merge(outer)
+	r.SideEffects.Flags |= catalog.FlagsOfMentions(r.Session.PreparedNames.Facts([]byte(name)).Traits)
 }
 
 // noteExecuteTarget records what SQL's EXECUTE does to the session, if it runs a statement that the client's driver has prepared with a

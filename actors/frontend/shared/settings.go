@@ -10,6 +10,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"github.com/rs/zerolog"
 
+	"fencepost/actors/backend/reportedpid"
 	"fencepost/actors/backend/serversession"
 	"fencepost/actors/frontend/cancelkey"
 	"fencepost/cluster/readiness"
@@ -110,6 +111,8 @@ type Deps struct {
 	PeerID atomic.Uint32
 	// ProcessIDs are the process IDs that Fencepost has given to its clients. It may be nil.
 	ProcessIDs *cancelkey.ProcessIDSet
+	// ReportedPIDs are the server processes whose ID a client has asked for.
+	ReportedPIDs reportedpid.Registry
 }
 
 // MaxExtraPendingLogins is how many connections may be logging in, in addition to the maximum number of clients. The margin is needed

@@ -1,11 +1,12 @@
 // Package signalbackend makes pg_cancel_backend() and pg_terminate_backend() work with the process IDs that Fencepost gives its clients
 // (docs/dev/decisions/0109-signals-by-process-id.md).
 //
-//	parsecall.go       recognises the statements, and reads the values of their arguments
-//	permission.go      asks a server whether the caller may signal
-//	deliversignal.go   finds the target client, and cancels or terminates it
-//	withoutbackend.go  answers a caller that has no server connection, so that it need not wait in a full pool
-//	withbackend.go     lets a caller's statement run on the connection that it holds, and corrects the result
+//	parsecall.go           recognises the statements, and reads the values of their arguments
+//	permission.go          asks a server whether the caller may signal
+//	deliversignal.go       finds the target client, and cancels or terminates it
+//	withoutbackend.go      answers a caller that has no server connection, so that it need not wait in a full pool
+//	withbackend.go         lets a caller's statement run on the connection that it holds, and corrects the result
+//	server_process_ids.go  refuses a call with the ID of a server process, if that could hit another client than the caller means
 package signalbackend
 
 import (

@@ -62,6 +62,7 @@ var permissionMessages = wire.AppendExecuteAndClose(wire.AppendClosePortalAndSta
 // JoinLease implements relay.LocalResponder.
 func (c *caller) JoinLease(l *relay.Lease) {
 	c.leased = &leaseFeature{caller: c, lease: l}
+	l.AddFeature(&ambiguityCheck{caller: c, lease: l})
 	l.AddFeature(c.leased)
 }
 
@@ -183,6 +184,11 @@ func (l *leaseFeature) forwardOrFailCall(r *relay.ChunkForwarder, m request.Mess
 		l.prependEmptySelect(r, m)
 		return nil // Another feature may still make the message wait, so BeforeSend takes the next step.
 	}
+	return refuseCall(r, m, e)
+}
+
+// refuseCall makes a message fail with e. If that is not possible, it returns e, which ends the session.
+func refuseCall(r *relay.ChunkForwarder, m request.Message, e *pgerr.Error) *pgerr.Error {
 	if m.Type != wire.MsgQuery {
 		return r.RefuseBind(m, e)
 	}
