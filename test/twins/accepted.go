@@ -46,7 +46,7 @@ var accepted = []struct {
 	{serverValueAfterReset, "the server's work_mem for that of the startup packet, in the transaction that called the function"},
 	{missedCode, "a client has lost what a function set in an earlier transaction, after DDL that Fencepost has not seen"},
 	{processNumber, "a number that is constant within a transaction, and that no other open transaction has"},
-	{sharedStatements, "only texts that a client of the script has parsed, and Fencepost's own"},
+	{sharedStatements, "only texts that the same client has parsed, and Fencepost's own"},
 	{recreatedType, "the error for a changed result type, where the direct session fails because the old type is gone"},
 
 	// events.go, numbers.go

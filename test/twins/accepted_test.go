@@ -181,9 +181,10 @@ func TestOnlyTheDocumentedResultIsAccepted(t *testing.T) {
 			Script{Pool: 1, Logins: twoClients, Steps: []Step{
 				prepares("s1", shows(`SELECT 17`)),
 				runs("s1"),
-				queries(1, readPrepared.sql),
+				prepares("s2", shows(`SELECT 17`)),
+				queries(0, readPrepared.sql),
 			}},
-			map[string]forgery{"a text that no client has parsed": forgeLine(2, "SELECT 17", "SELECT 18")},
+			map[string]forgery{"a text that the client has not parsed": forgeLine(3, "SELECT 17", "SELECT 18")},
 		},
 		"close without Terminate": {
 			cancelledAtClose,

@@ -165,7 +165,7 @@ func isFencepostsOwn(text string) bool {
 	return checksSessionState || isPlaceholder || restoresStartupSetting.MatchString(text)
 }
 
-// isListOfSharedStatements accepts a pg_prepared_statements in which every text is one that a client of the pool has parsed,
+// isListOfSharedStatements accepts a pg_prepared_statements in which every text is one that the reading client has parsed,
 // or one of Fencepost's own.
 func (r *replay) isListOfSharedStatements(d *Difference, in circumstances) bool {
 	list, ok := d.onlyValue()
@@ -179,7 +179,7 @@ func (r *replay) isListOfSharedStatements(d *Difference, in circumstances) bool 
 	texts = slices.DeleteFunc(texts, isFencepostsOwn)
 	for _, step := range r.Steps[:d.at.step+1] {
 		for _, m := range step.Messages {
-			if m.Kind == parse {
+			if m.Kind == parse && step.Client == r.Steps[d.at.step].Client {
 				texts = slices.DeleteFunc(texts, func(text string) bool { return text == m.text() })
 			}
 		}

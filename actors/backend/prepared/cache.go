@@ -30,6 +30,8 @@ type Cache struct {
 	since uint64 // the Clock before the present holding began
 	held  uint32 // the number of the present holding
 	batch uint32 // that in which ParseContext.ChangeID was known to hold last
+	// clientSince is the Clock before the first of the present client's consecutive holdings.
+	clientSince uint64
 
 	entryLRU
 

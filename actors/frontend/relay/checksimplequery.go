@@ -27,7 +27,7 @@ func (r *ChunkForwarder) editQuery(m request.Message) *pgerr.Error {
 	} else {
 		r.LookUpSideEffects(m.Body, false)
 	}
-	if isHarmless := r.LastSQL.Facts.Session == nil && r.SideEffects.Flags == 0; isHarmless {
+	if isHarmless := r.LastSQL.Facts.Session == nil && r.SideEffects.Flags == 0; isHarmless && !r.listsPreparedStatements(r.LastSQL.Facts) {
 		return nil
 	}
 	if r.mustRefusePinning() && r.RefuseQuery(m, pgerr.StatementPins()) {
@@ -39,6 +39,11 @@ func (r *ChunkForwarder) editQuery(m request.Message) *pgerr.Error {
 			return nil
 		}
 		r.addExecuteTargetEffects(name)
+	}
+	if r.listsPreparedStatements(r.LastSQL.Facts) {
+		if e := r.hideOtherClientsStatements(); e != nil || r.IsStopped {
+			return e
+		}
 	}
 	if r.mayReadStaleSequenceValue() {
 		e := pgerr.NumbersNotKept()

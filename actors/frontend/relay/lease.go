@@ -148,6 +148,7 @@ func (l *Lease) RecordAsBackendUser(isVerifiedRead bool) {
 	}
 	b.Session.ChangeClient(l.ID)
 	l.recheckInheritedRole()
+	b.Statements().NoteNewClient()
 	if !isVerifiedRead || session.LastNextvalSource == 0 {
 		session.LastBackend = b.ID()
 	}

@@ -119,6 +119,11 @@ func (r *ChunkForwarder) editBind(m request.Message) *pgerr.Error {
 		}
 		r.addExecuteTargetEffects(facts.ExecutedName())
 	}
+	if r.listsPreparedStatements(names.Facts(bind.Statement)) {
+		if e := r.hideOtherClientsStatements(); e != nil || r.IsStopped {
+			return e
+		}
+	}
 	if names.HasDescriptions() {
 		r.recallRowDescription(m, bind.Statement)
 	}

@@ -1,0 +1,26 @@
+package prepared
+
+import (
+	"maps"
+	"slices"
+)
+
+// NoteNewClient notes that the present holder is another client than the last one. Store.Begin must have been called.
+func (c *Cache) NoteNewClient() { c.clientSince = c.since }
+
+// CloseOtherClients appends a Close for each statement of the connection whose text may not be the client's own, so that
+// pg_prepared_statements does not show it. Its owners parse it again when they need it. Unsure must be false.
+func (n *Names) CloseOtherClients(out []byte, c *Cache) []byte {
+	own := make(map[*Statement]bool, len(n.byName))
+	for _, name := range slices.Sorted(maps.Keys(n.byName)) {
+		own[n.byName[name].st] = true
+	}
+	for e := c.oldest; e != nil; {
+		next := e.newer
+		if e.parseClock <= c.clientSince && !own[e.statement] {
+			out = c.close(out, e)
+		}
+		e = next
+	}
+	return out
+}
