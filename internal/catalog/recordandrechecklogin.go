@@ -35,6 +35,10 @@ const (
 	// keepaliveMarker is appended to a word of ownDefaultsSQL if the defaults include one of the tcp_keepalives settings.
 	keepaliveMarker = "~"
 
+	// defaultTimeoutColumns return the default of statement_timeout, and turn the timeout off again. A separate SET would make the next
+	// statement subject to it.
+	defaultTimeoutColumns = ` set_config('statement_timeout', NULL, true), set_config('statement_timeout', '0', true)`
+
 	sessionUserOIDSQL = `to_regrole(quote_ident(session_user))::oid`
 	loginTriggersSQL  = enabledEventTriggers + ` AND evtevent = 'login'`
 )
@@ -46,7 +50,7 @@ var (
 	sessionQuery = `SET LOCAL role TO DEFAULT;SET LOCAL client_min_messages TO DEFAULT;` +
 		`SELECT 'session', ` + sessionUserOIDSQL + `, hashtextextended(session_user, 0), ` + state.CurrentRoleSQL +
 		`, date_part('epoch', pg_postmaster_start_time())::numeric, current_setting('synchronous_standby_names') <> '',` +
-		` current_setting('default_transaction_isolation'), current_setting('client_min_messages');` + ownsql.SetLoginRole + `;`
+		` current_setting('default_transaction_isolation'), current_setting('client_min_messages'),` + defaultTimeoutColumns + `;` + ownsql.SetLoginRole + `;`
 	// The settings session_authorization, role and is_superuser show what was true at the login, so sessionRecheckQuery compares them with
 	// the present facts. Setting the role refreshes is_superuser.
 	sessionRecheckQuery = `SELECT 'holds', session_user = current_setting('session_authorization') AND has_database_privilege(current_database(), 'CONNECT')` +
@@ -128,6 +132,8 @@ type LoginState struct {
 	DefaultsToRepeatableRead bool
 	// HidesWarnings says that client_min_messages is error by default.
 	HidesWarnings bool
+	// HasStatementTimeout says that statement_timeout is on by default.
+	HasStatementTimeout bool
 	// HasConnectionLimit says that the user or the database has a CONNECTION LIMIT.
 	HasConnectionLimit bool
 	// SetsKeepalives says that ALTER ROLE … SET or ALTER DATABASE … SET gives the session one of the tcp_keepalives settings.
@@ -153,7 +159,7 @@ type LoginState struct {
 func ParseLoginState(rows [][][]byte, trip RoundTrip) (l LoginState) {
 	for _, row := range rows {
 		switch {
-		case isLoginRow(row, "session", 8):
+		case isLoginRow(row, "session", 10):
 			defaultRole, _ := hex.DecodeString(string(row[3])) // The server has hex-encoded the role, so decoding cannot fail.
 			l.Identity = LoginUserAndRole{UserOID: string(row[1]), UserNameHash: string(row[2]), DefaultRole: state.Role(defaultRole), ClusterID: string(row[4])}
 			started, _ := strconv.ParseFloat(string(row[4]), 64)
@@ -162,6 +168,7 @@ func ParseLoginState(rows [][][]byte, trip RoundTrip) (l LoginState) {
 			l.DefaultsToSerializable = string(row[6]) == "serializable"
 			l.DefaultsToRepeatableRead = string(row[6]) == "repeatable read"
 			l.HidesWarnings = string(row[7]) == "error"
+			l.HasStatementTimeout = string(row[8]) != "0"
 		case isLoginRow(row, "cluster", 2):
 			l.Identity.ClusterID = string(row[1])
 		case isLoginRow(row, "user", 3):

@@ -19,6 +19,8 @@ type Loss struct {
 	Again       bool // the request was a replay already
 	// ReliesOnBegin is that of the RequestSummary.
 	ReliesOnBegin bool
+	// HasTimeout says that statement_timeout may have failed the BEGIN of ReliesOnBegin, whose answer is lost.
+	HasTimeout bool
 	// Unsent: no byte of the request has left for the server.
 	Unsent bool
 	// NothingRan says that the server has got no whole message of the request that can run code.
@@ -97,7 +99,7 @@ type Decision struct {
 
 // Decide has the same result for every way in which a server can end, apart from TimedOutInPool and CrashedServer.
 func Decide(l Loss) Decision {
-	if l.ReliesOnBegin && l.Cancelled { // The cancel may have hit the BEGIN.
+	if beginMayHaveFailed := l.Cancelled || l.HasTimeout && !l.Unsent; l.ReliesOnBegin && beginMayHaveFailed {
 		l.Kind = KindUnknown
 	}
 	o := l.outcome()

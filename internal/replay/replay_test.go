@@ -39,7 +39,7 @@ func row(t *testing.T, line string) string {
 	w, p := script.Parse(t, facts), encode(text)
 	l := Loss{Status: map[string]byte{"autocommit": wire.TxIdle, "transaction": wire.TxOpen, "failed-transaction": wire.TxFailed}[w.Verb],
 		Forwarded: w.Has("half-answered"), TooLong: w.Has("too-long"), Stateful: w.Has("session-state"), Ending: w.Has("draining"), Disabled: w.Has("disabled"),
-		Cancelled: w.Has("cancelled"), Again: w.Has("replayed"), Uncommitted: w.Has("no-commit-sent")}
+		Cancelled: w.Has("cancelled"), HasTimeout: w.Has("statement-timeout"), Again: w.Has("replayed"), Uncommitted: w.Has("no-commit-sent")}
 	w.Done()
 	if len(p) == 0 {
 		l.Kind = KindNoRequest

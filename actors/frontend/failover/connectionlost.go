@@ -149,6 +149,7 @@ func (h *Handler) gatherLossFacts(status *SessionSnapshot) (replay.Loss, replay.
 	hasState := status.Mode == shared.SessionMode || session.Pins != 0 || journal.SessionChanged()
 	// Statement mode ends a session whose request leaves a transaction open.
 	wouldBeRefused := status.Mode == shared.StatementMode && unanswered.Kind == replay.KindBeginAndMore
+	hasAllAnswers := l.Backend.LastCode() != "" // A server announces its end after all its answers.
 	return replay.Loss{
 		Kind:   unanswered.Kind,
 		Status: server.TxStatus(),
@@ -165,6 +166,7 @@ func (h *Handler) gatherLossFacts(status *SessionSnapshot) (replay.Loss, replay.
 		NothingRan:  !l.RequestMayHaveRun,
 
 		ReliesOnBegin:  unanswered.ReliesOnBegin,
+		HasTimeout:     unanswered.ReliesOnBegin && !hasAllAnswers && l.MayHaveStatementTimeout(),
 		TimedOutInPool: l.Backend.TimedOutInPool(),
 		CrashedServer:  RequestCrashedServer(status.Client, l.Backend.Host(), l.Backend.ClosedWithoutWarningAt()),
 	}, unanswered

@@ -155,6 +155,7 @@ func (r *ChunkForwarder) noteInSessionMode(m *request.Message) {
 	if m.HasSQL() {
 		r.noteRoleOrDatabaseDDL(*facts)
 		r.noteTextInSessionMode(*facts)
+		r.noteTimeoutInSessionMode(facts.Session)
 		if facts.Has(sqltext.SystemMentions) {
 			r.noteProcessIDs(catalog.FlagsOfMentions(facts.Traits), m.Type == wire.MsgParse && !m.IsUnnamedParse())
 		}

@@ -71,6 +71,8 @@ type leaseState struct {
 	// MayChangeSettings is set once the client has sent anything that may change a setting for the session. A statement does not set
 	// it merely because the catalog is not trusted.
 	MayChangeSettings bool
+	// mayHaveSetTimeout is set once a client in session mode has sent SQL that may set statement_timeout.
+	mayHaveSetTimeout bool
 	// IsPrepareOnlyStandby is set if the backend is a standby that only prepares statements while the primary is missing. It must execute
 	// nothing.
 	IsPrepareOnlyStandby bool
