@@ -91,6 +91,8 @@ type signalCall struct {
 	timeout   time.Duration
 	// resultFormat is the format code of the result column: text or binary.
 	resultFormat int16
+	// serverName is the name of the call's prepared statement, if the server knows it by the client's name, as in session mode.
+	serverName []byte
 }
 
 // bind returns the call that the Query or Bind m makes with the statement s. s may be nil. The result is nil if the statement must be left

@@ -1,10 +1,15 @@
 package signalbackend
 
 import (
+	"bytes"
+	"slices"
 	"strings"
+
+	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/actors/backend"
 	"fencepost/actors/frontend/relay"
+	"fencepost/actors/frontend/shared"
 	"fencepost/internal/conversation"
 	"fencepost/internal/ownsql"
 	"fencepost/internal/pgerr"
@@ -29,7 +34,7 @@ type leaseFeature struct {
 	step step
 	// call is the call that is waiting or running.
 	call *signalCall
-	// permissionRow collects the DataRow that answers ownsql.CancelPermissionQuery.
+	// permissionRow collects the DataRows that answer signalCall.checkMessages.
 	permissionRow []byte
 	outcome       callOutcome
 	// rewritesResult is set while the server runs a call whose signal Fencepost has already delivered.
@@ -58,6 +63,20 @@ const permissionStatementName = state.InternalStatementPrefix + "signal"
 // permissionMessages run the permission query under a name, so that the client's unnamed statement and portal survive. The leading Close
 // messages remove a statement and portal that an earlier error may have left.
 var permissionMessages = wire.AppendExecuteAndClose(wire.AppendClosePortalAndStatement(nil, permissionStatementName), permissionStatementName, ownsql.CancelPermissionQuery)
+
+// checkMessages returns permissionMessages, and a query that shows whether the name of the call's statement has another meaning by now. A
+// function can deallocate the statement unseen, and SQL's PREPARE can then take its name.
+func (c *signalCall) checkMessages() []byte {
+	if len(c.serverName) == 0 {
+		return permissionMessages
+	}
+	const name = permissionStatementName
+	messages := wire.AppendMessages(slices.Clone(permissionMessages),
+		&pgproto3.Parse{Name: name, Query: ownsql.PreparedBySQLQuery},
+		&pgproto3.Bind{DestinationPortal: name, PreparedStatement: name, Parameters: [][]byte{c.serverName}},
+		&pgproto3.Execute{Portal: name})
+	return wire.AppendClosePortalAndStatement(messages, name)
+}
 
 // JoinLease implements relay.LocalResponder.
 func (c *caller) JoinLease(l *relay.Lease) {
@@ -151,7 +170,7 @@ func (l *leaseFeature) interceptCall(r *relay.ChunkForwarder, m request.Message)
 		l.step = checkingPermission
 		l.call = call
 		l.permissionRow = nil
-		sendAndWait(r, permissionMessages)
+		sendAndWait(r, call.checkMessages())
 	}
 }
 
@@ -221,7 +240,11 @@ func (l *leaseFeature) BeforeSend(r *relay.ChunkForwarder, m request.Message) {
 	switch m.Type {
 	case wire.MsgBind:
 		bind, _ := m.AsBind()
-		l.notePortal(bind.Portal, l.preparedSignalStatement(bind.Statement).bind(m))
+		call := l.preparedSignalStatement(bind.Statement).bind(m)
+		if call != nil && l.Mode == shared.SessionMode {
+			call.serverName = bytes.Clone(bind.Statement)
+		}
+		l.notePortal(bind.Portal, call)
 	case wire.MsgExecute:
 		l.notePortal(m.ExecutePortalName(), nil)
 	case wire.MsgQuery:
@@ -319,6 +342,10 @@ func (l *leaseFeature) rewriteCallAnswer(a *conversation.Answer) (isDropped bool
 func (l *leaseFeature) onPermissionAnswered() {
 	var found permission
 	for _, row := range wire.Rows(l.permissionRow) {
+		if isPreparedBySQL := len(row) == 0; isPreparedBySQL {
+			l.setOutcome(callOutcome{})
+			return
+		}
 		found = readPermission(row)
 	}
 	l.step = delivering

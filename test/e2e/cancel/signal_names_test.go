@@ -48,6 +48,25 @@ func TestNameThatSQLHasTakenMakesNoSignal(t *testing.T) {
 	}
 }
 
+func TestNameThatWasFreedUnseenMakesNoSignal(t *testing.T) {
+	t.Parallel()
+	const prepare = "PREPARE s(int) AS SELECT $1::int < 0"
+	for _, version := range Versions(t, "12", "15", "18", "19") {
+		l := NewLab(t, version)
+		l.SQL("CREATE FUNCTION run(sql text) RETURNS void LANGUAGE plpgsql AS $$BEGIN EXECUTE sql; END$$")
+		for _, at := range []Place{l.Direct(), l.Session()} {
+			for _, reuse := range []string{prepare, "SELECT run('" + prepare + "')"} {
+				target, c := MustLogin(t, at), MustLogin(t, at)
+				c.Does(t, "SELECT 1")
+				c.Says(t, "1 Z[I]", Parse("s", "SELECT pg_terminate_backend($1)"), Sync)
+				c.Does(t, "SELECT run('DEALLOCATE s')", reuse)
+				c.Says(t, "2 D[f] C[SELECT 1] Z[I]", Once("s", fmt.Sprint(target.PID))...)
+				target.Asks(t, "SELECT 1", "1")
+			}
+		}
+	}
+}
+
 func TestPreparedSignalIsRemembered(t *testing.T) {
 	t.Parallel()
 	l := NewLab(t, "")
