@@ -132,7 +132,7 @@ func querySessionState(ctx context.Context, c *pgconn.PgConn, changes *state.Pos
 		q := changes.BuildInspection(state.SessionState{}, state.InspectionConditions{InspectionRestrictions: access})
 		sql := ownsql.SetReadCommitted + ";" + q.SettingsSQL + ";" + ownsql.DisableTimeouts + state.SessionObjectsQuery(access.Catalogs)
 		if q.ChecksAdvisoryLocks {
-			sql += ";" + state.CountLocksQuery
+			sql += ";" + state.AdvisoryLocksQuery
 		}
 		rows, err := queryRows(ctx, c, sql)
 		mayRetry := lacksPrivilege(err) && (access.SkipDeniedGuess(q, err.Error()) || access.RestrictAfterDenial(err.Error()))

@@ -9,7 +9,7 @@ import (
 // nothing.
 type InspectionRestrictions struct {
 	Catalogs ReadableCatalogs
-	// CannotListLocks says that the server refuses CountLocksQuery.
+	// CannotListLocks says that the server refuses AdvisoryLocksQuery.
 	CannotListLocks bool
 	// CannotListSettings says that the server refuses to list its settings. Only settings whose names are known can be read then.
 	CannotListSettings bool

@@ -8,7 +8,7 @@ import (
 
 // This file has the SQL of an Inspection. Each part returns rows of three columns (kind, name and value) for InspectionResult.AddRow. The
 // parts call the functions on which PostgreSQL's views are built, which is quicker to plan and works where SELECT on the views is revoked.
-// Only CountLocksQuery takes longer on a large or busy server.
+// Only AdvisoryLocksQuery takes longer on a large or busy server.
 
 // hexEncodePrefix and hexEncodeSuffix wrap an SQL expression. Its value then arrives as hexadecimal digits of the server's encoding,
 // whatever the client's encoding is.
@@ -147,10 +147,11 @@ func functionSourcesQuery(functions []string) string {
 		` WHERE pg_catalog.octet_length(f.source) OPERATOR(pg_catalog.<) 16384 AND f.source OPERATOR(pg_catalog.~*) '` + mayStick + `' LIMIT 8))`
 }
 
-// CountLocksQuery returns one row with the number of all locks on the server and the number of the session's advisory locks. PostgreSQL
-// cannot list only the session's locks, so the query takes about a millisecond for each thousand locks of other sessions.
-const CountLocksQuery = `SELECT 'l', pg_catalog.count(*)::pg_catalog.text, (pg_catalog.count(*) FILTER (WHERE l.locktype OPERATOR(pg_catalog.=) 'advisory'` +
-	` AND l.pid OPERATOR(pg_catalog.=) pg_catalog.pg_backend_pid()))::pg_catalog.text FROM pg_catalog.pg_lock_status() AS l`
+// AdvisoryLocksQuery returns a row like those of SessionObjectsQuery if the session holds an advisory lock. PostgreSQL cannot list only the
+// session's locks, so the query gets slower with the number of other sessions' locks. It runs however many there are, because a lock that
+// it missed would be released while its client relies on it.
+const AdvisoryLocksQuery = `SELECT 'p', '1', NULL WHERE EXISTS (SELECT FROM pg_catalog.pg_lock_status() AS l` +
+	` WHERE l.locktype OPERATOR(pg_catalog.=) 'advisory' AND l.pid OPERATOR(pg_catalog.=) pg_catalog.pg_backend_pid())`
 
 // SessionObjectsQuery returns a query for the objects that pin a session, apart from advisory locks. It has a row for each kind of object
 // that it finds, with the number of that kind's bit in Pins. With CannotReadCatalogs, it cannot find temporary objects. Another row counts
@@ -180,7 +181,7 @@ const SessionObjectsStatementName = InternalStatementPrefix + "question"
 func IsInspectionSQL(sql string) bool {
 	isAboutSettings := strings.HasPrefix(sql, "SELECT 's',") || strings.HasPrefix(sql, settingsQueryPrefix)
 	isAboutCustomSetting := strings.HasPrefix(sql, "SELECT CASE WHEN ") && strings.Contains(sql, " THEN 'c' ELSE 's' END,")
-	return isAboutSettings || isAboutCustomSetting || strings.HasPrefix(sql, "SELECT 'p',") || sql == CountLocksQuery
+	return isAboutSettings || isAboutCustomSetting || strings.HasPrefix(sql, "SELECT 'p',")
 }
 
 // quoteLiteralList returns the texts in quotes, with commas between them.

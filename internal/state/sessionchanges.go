@@ -179,7 +179,7 @@ func (c *PossibleChanges) NoteAnswers(sawSetTag, allAnswered bool) {
 type Inspection struct {
 	SettingsSQL          string   // returns rows of three columns, for InspectionResult.AddRow
 	ChecksSessionObjects bool     // SessionObjectsQuery runs as well
-	ChecksAdvisoryLocks  bool     // CountLocksQuery runs as well
+	ChecksAdvisoryLocks  bool     // AdvisoryLocksQuery runs as well
 	listsAllSettings     bool     // SettingsSQL queries all settings
 	guesses              []string // the names that SettingsSQL tries as custom settings
 	// NeedsResetPrivilege says that SettingsSQL resets some settings to learn their defaults. The session's current role may lack the
@@ -194,9 +194,6 @@ type InspectionConditions struct {
 	HadErrorOrRollback bool
 	// KnownSettings are the names of the custom settings that are used in the database. Code that could not be analysed may have set any.
 	KnownSettings []string
-	// ServerHasManyLocks says that CountLocksQuery is currently expensive. Code that could not be analysed is then not reason enough to run
-	// the query.
-	ServerHasManyLocks bool
 	InspectionRestrictions
 }
 
@@ -214,7 +211,7 @@ func (c *PossibleChanges) BuildInspection(kept SessionState, in InspectionCondit
 	q.listsAllSettings = q.listsAllSettings || c.mayHaveReset(kept.StartupSettings) || c.resetWasRefused
 	q.ChecksSessionObjects = c.effects&(sqltext.MayPinSession|sqltext.RunsUnseenCode) != 0 || kept.Pins&^PinUnmovableState != 0 && c.effects&(sqltext.MayUnpinSession|sqltext.ResetsSettings|sqltext.ResetsAll) != 0
 	expectsLocks := c.mayLock || q.ChecksSessionObjects && kept.Pins&PinAdvisoryLocks != 0
-	q.ChecksAdvisoryLocks = expectsLocks || c.MayHaveEffect(sqltext.RunsUnseenCode) && !in.ServerHasManyLocks
+	q.ChecksAdvisoryLocks = expectsLocks || c.MayHaveEffect(sqltext.RunsUnseenCode)
 	q.ChecksSessionObjects = q.ChecksSessionObjects || q.ChecksAdvisoryLocks
 	q.ChecksAdvisoryLocks = q.ChecksAdvisoryLocks && !in.CannotListLocks
 
@@ -333,8 +330,6 @@ type InspectionResult struct {
 	HasTempSchema bool
 	// HasLoadedFDW says that the session has loaded postgres_fdw, and so may have sessions on other servers.
 	HasLoadedFDW bool
-	// ServerLockCount is the number of locks on the whole server. It is set only if CountLocksQuery has run.
-	ServerLockCount int
 	// FunctionSources has the bodies of the called functions that may leave state which no query shows.
 	FunctionSources []FunctionSource
 }
@@ -375,11 +370,6 @@ func (a *InspectionResult) AddRow(kind, name, value []byte) {
 		a.hasStatementCount = true
 		if string(value) == "true" {
 			a.pins |= PinSQLPrepared
-		}
-	case string(kind) == "l":
-		a.ServerLockCount, _ = strconv.Atoi(setting)
-		if string(value) != "0" {
-			a.pins |= PinAdvisoryLocks
 		}
 	case value == nil, setting == "transaction_isolation", setting == "transaction_read_only", setting == "transaction_deferrable":
 	default:

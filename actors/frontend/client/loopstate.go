@@ -24,9 +24,6 @@ type LoopState struct {
 	QueryStats     LoopQueryStats
 	// Scratch is a buffer for building messages that are written immediately.
 	Scratch []byte
-	// ManyLocksUntil has the hosts whose server holds so many locks that listing them is expensive. An inspection on such a host does not
-	// list them merely because unknown code may have taken an advisory lock. Each value is the time until which this applies.
-	ManyLocksUntil map[string]monotime.Time
 
 	clock         *eventloop.Clock
 	userDatabases map[UserDatabase]*UserDatabase

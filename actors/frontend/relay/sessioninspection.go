@@ -1,12 +1,9 @@
 package relay
 
 import (
-	"time"
-
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/actors/backend/serversession"
-	"fencepost/actors/frontend/client"
 	"fencepost/internal/catalog"
 	"fencepost/internal/ownsql"
 	"fencepost/internal/pgerr"
@@ -19,14 +16,8 @@ import (
 // settings that may have changed, and whether the session has temporary objects, advisory locks and the like. The answer becomes the
 // client's settings and pins. Package state builds the query and reads its rows.
 
-const (
-	// manyLocksThreshold is the number of locks on a server from which it takes more than a millisecond or two to list them.
-	manyLocksThreshold = 2000
-	// manyLocksPause is how long inspections do not list locks on a mere guess, after a server was found to have manyLocksThreshold locks.
-	manyLocksPause = 30 * time.Second
-	// minRateToPrepareInspection is the number of inspections per second from which it pays to use a prepared statement.
-	minRateToPrepareInspection = 20
-)
+// minRateToPrepareInspection is the number of inspections per second from which it pays to use a prepared statement.
+const minRateToPrepareInspection = 20
 
 // NeedsInspection is called when a transaction is over. It reports whether the server must be asked what state the transaction has left. If
 // the statements' texts alone show that state, NeedsInspection updates the session itself and returns false. It also returns false while
@@ -49,7 +40,6 @@ func (l *Lease) NeedsInspection() bool {
 	query := session.UninspectedChanges.BuildInspection(session.SettingsAndPins(), state.InspectionConditions{
 		HadErrorOrRollback:     l.HadErrorOrRollback,
 		KnownSettings:          l.CatalogWatch().CustomSettingNames(),
-		ServerHasManyLocks:     l.serverHasManyLocks(),
 		InspectionRestrictions: *l.Backend.Session.InspectionRestrictions(),
 	})
 	if query.SettingsSQL == "" && !query.ChecksSessionObjects {
@@ -57,22 +47,6 @@ func (l *Lease) NeedsInspection() bool {
 		return false
 	}
 	return true
-}
-
-// serverHasManyLocks reports whether an inspection should skip listing the server's locks, because an earlier one found so many that
-// listing them is slow. It can be true only if the transaction may have run code that Fencepost cannot see, so that an advisory lock is a
-// mere guess. After each manyLocksPause, it lets one inspection count the locks again.
-func (l *Lease) serverHasManyLocks() bool {
-	host := l.Backend.Host()
-	until, hadMany := l.ManyLocksUntil[host]
-	if !hadMany || !l.Session.UninspectedChanges.MayHaveEffect(sqltext.RunsUnseenCode) {
-		return false
-	}
-	if l.Now() < until {
-		return true
-	}
-	l.ManyLocksUntil[host] = l.Now().Add(manyLocksPause)
-	return false
 }
 
 // checkReportedParamChanges handles parameters, such as search_path, for which the server has reported new values during the transaction. A
@@ -119,7 +93,7 @@ func (l *Lease) inspectionMessages(sparesUnnamed bool) (out []byte) {
 	// The timeouts are disabled only after query.SettingsSQL, which would otherwise take Fencepost's values for the client's.
 	out = appendRun(out, ownsql.DisableTimeoutsInBatch)
 	if query.ChecksAdvisoryLocks {
-		out = appendRun(out, state.CountLocksQuery)
+		out = appendRun(out, state.AdvisoryLocksQuery)
 	}
 	return wire.AppendSync(append(out, objectsQuery...))
 }
@@ -192,14 +166,9 @@ func parseInspectionRows(answers []byte) state.InspectionResult {
 // ApplyInspectionResult updates the session's state from the server's answers to InspectionQuery.
 func (l *Lease) ApplyInspectionResult(answers []byte) {
 	answer := parseInspectionRows(answers)
-	if answer.ServerLockCount >= manyLocksThreshold {
-		client.PutBounded(&l.ManyLocksUntil, l.Backend.Host(), l.Now().Add(manyLocksPause))
-	} else if l.Session.UninspectedChanges.LastInspection.ChecksAdvisoryLocks {
-		delete(l.ManyLocksUntil, l.Backend.Host())
-	}
 	// State that the inspection has not checked is removed before the next client.
 	changes := l.Session.UninspectedChanges
-	if changes.MayHaveEffect(sqltext.RunsUnseenCode) && !changes.LastInspection.ChecksAdvisoryLocks || changes.LastInspection.CannotListLocks {
+	if changes.LastInspection.CannotListLocks {
 		l.Leftovers.Leftovers |= serversession.UntrackedLocks
 	}
 	if changes.LastInspection.CannotListSettings {
@@ -288,7 +257,7 @@ func (l *Lease) InspectionQuery() *InternalQuery {
 // It is for session mode, where the rest of the session's state is not inspected.
 func PinsQuery() *InternalQuery {
 	var messages []byte
-	for _, sql := range []string{ownsql.SetReadCommitted, ownsql.DisableTimeoutsInBatch, state.CountLocksQuery, state.SessionObjectsQuery(state.CanReadAllCatalogs)} {
+	for _, sql := range []string{ownsql.SetReadCommitted, ownsql.DisableTimeoutsInBatch, state.AdvisoryLocksQuery, state.SessionObjectsQuery(state.CanReadAllCatalogs)} {
 		messages = appendRunNamed(messages, sql)
 	}
 	q := NewInternalBatch(AfterAnswerStateful, wire.AppendSync(messages))

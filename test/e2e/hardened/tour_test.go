@@ -168,7 +168,7 @@ func (s *site) tourSessions() {
 	c.Does(t, "CREATE FUNCTION public.unread() RETURNS int LANGUAGE sql AS 'SELECT 1'; SELECT public.unread()")
 	c.Terminate()
 	s.awaitSQL(state.PrivilegedSettingsQuery([]string{"search_path"}), "WITH declared AS", "AS guesses", "WITH RECURSIVE r(source",
-		state.SessionObjectsQuery(state.CanReadAllCatalogs), state.CountLocksQuery, "pg_get_userbyid(", "pg_catalog.concat_ws(")
+		state.SessionObjectsQuery(state.CanReadAllCatalogs), state.AdvisoryLocksQuery, "pg_get_userbyid(", "pg_catalog.concat_ws(")
 
 	// Fencepost sends these only in rare cases, and their text is fixed.
 	direct := MustLogin(t, s.Direct())

@@ -189,24 +189,6 @@ func TestIsolationByTextAlone(t *testing.T) {
 	Same(t, "catalogs", len(l.Rows("SHOW CATALOG")), 0)
 }
 
-// Beside many locks of others, they are listed only after code that is known to take one. A lock that is missed so reaches nobody else.
-func TestInspectionBesideManyLocks(t *testing.T) {
-	t.Parallel()
-	g := NewGroup(t, Front{Lines: []string{"default_pool_size = 1", `catalog_interval = "1h"`}}) // The locks would affect others on a shared server.
-	g.SQL("CREATE FUNCTION run(q text) RETURNS void LANGUAGE plpgsql AS $$BEGIN EXECUTE q; END$$",
-		"CREATE FUNCTION take() RETURNS void LANGUAGE sql AS 'SELECT pg_advisory_lock(-1)'")
-	MustLogin(t, g.Direct()).Does(t, "SELECT count(pg_advisory_lock(n)) FROM generate_series(1, 2500) AS n")
-	c, other := MustLogin(t, g.Transaction()), MustLogin(t, g.Transaction())
-	g.KnowsCatalog(c)
-	Await(t, "an inspection leaves the locks out", func() bool {
-		c.Does(t, "SELECT pg_advisory_unlock_all()", "SELECT run('SELECT pg_ad' || 'visory_lock(-1)')")
-		return !isPinned(g.Lab, c, "advisory_locks")
-	})
-	other.Asks(t, "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid()", "0")
-	c.Does(t, "SELECT take()")
-	Same(t, "pinned after a known function", isPinned(g.Lab, c, "advisory_locks"), true)
-}
-
 func TestInspectionIsNoPreparedStatementForScripts(t *testing.T) {
 	t.Parallel()
 	l := newTenantLab(t, "")
