@@ -14,7 +14,11 @@ func (b *Backend) startCleanup(order cleanup.Options) {
 		return // The connection was lost meanwhile, and the Lost message is the reply to Clean.
 	}
 	b.phase = cleaning
-	order.CloseAfterDrain = order.CloseAfterDrain || b.terminated
+	order.CloseAfterDrain = order.CloseAfterDrain || b.terminated || b.holding.mustClose
+	var hiddenStateCheck []string
+	if b.holding.needsHiddenStateCheck {
+		hiddenStateCheck = b.login.Origin.HiddenStateCheck()
+	}
 	b.Cleaner.Start(order, cleanup.ConnState{
 		Unanswered:               b.holding.abandonedRequests,
 		CancelsOnDisconnect:      b.deps.CancelVanished(),
@@ -23,6 +27,7 @@ func (b *Backend) startCleanup(order cleanup.Options) {
 		AnswerIsHeld:             b.holding.confirmation.isHeld,
 		ChecksBeforeCancel:       b.deps.Commits != nil,
 		HasSQLPreparedStatements: b.statements.SQLNames(),
+		HiddenStateCheck:         hiddenStateCheck,
 		IsBehindPooler:           b.shadowed,
 	})
 }

@@ -2,6 +2,7 @@ package frontend
 
 import (
 	"fencepost/actors/catalogs"
+	"fencepost/actors/frontend/shared"
 	"fencepost/actors/lane"
 )
 
@@ -11,7 +12,7 @@ import (
 // requestCatalogIfDue requests a background read of the catalog on the lease's server, if a read is due.
 func (f *Frontend) requestCatalogIfDue() {
 	l := f.lease
-	if catalogWatch := l.CatalogWatch(); l.LooksUpSideEffects() && catalogWatch.IsFetchDueFor(f.Now(), l.Backend.CatalogNeed()) {
+	if catalogWatch := l.CatalogWatch(); f.Route.SessionIsolation != shared.IsolateBySQLText && catalogWatch.IsFetchDueFor(f.Now(), l.Backend.CatalogNeed()) {
 		source := lane.CatalogReadRequest{Watch: catalogWatch, Backend: l.Backend, Spec: f.Route.Spec, Lane: f.lane.PID, Loop: f.Loop}
 		catalogs.RequestReadIfDue(f.Root, f.Deps.Catalogs, source)
 	}

@@ -12,7 +12,7 @@ import (
 // statement refused. The exception is a name after a constant, as in (0.5).f, which is certainly a call.
 
 // pinOrRefuseEffects are the effects for which a client is pinned without a check of its session, or for which a statement can be refused.
-const pinOrRefuseEffects = LeavesHiddenState | SetsComputedName | ReadsCurrval | callsAdvisoryLock
+const pinOrRefuseEffects = LeavesHiddenState | LeavesPrivateState | SetsComputedName | ReadsCurrval | callsAdvisoryLock
 
 // asPossibleCall converts the effects of a function call into the effects of a name that may not be a call at all, such as a column's. The
 // effects that would pin the client or refuse the statement outright (pinOrRefuseEffects) become weaker ones, which protect the

@@ -20,7 +20,7 @@ var statelessExtensions = strings.Fields(`adminpack amcheck autoinc bloom bool_p
 var cFunctionEffects = map[string]bodyAnalysis{
 	"dblink_connect":        {flags: LeavesHiddenState, reasons: []string{"keeps a connection"}},
 	"postgres_fdw_handler":  {flags: UsesFDWSession, reasons: []string{"keeps sessions on other servers"}},
-	"accept_weak_input":     {flags: LeavesHiddenState, reasons: []string{"keeps isn's weak mode"}},
+	"accept_weak_input":     {flags: LeavesHiddenState | LeavesPrivateState, reasons: []string{"keeps isn's weak mode"}},
 	"set_limit":             {changedSettings: []string{"pg_trgm.similarity_threshold"}},
 	"show_limit":            {flags: sessionDependent},
 	"autoinc":               {flags: AdvancesSequence},
@@ -74,7 +74,7 @@ func analyzeCFunction(f *functionInfo, name string) *bodyAnalysis {
 	}
 	switch {
 	case f.createsProcessState(name):
-		return &bodyAnalysis{flags: LeavesHiddenState | RunsOpaqueCode, reasons: []string{"keeps state in the server process"}}
+		return &bodyAnalysis{flags: LeavesHiddenState | LeavesPrivateState | RunsOpaqueCode, reasons: []string{"keeps state in the server process"}}
 	case known, f.immutable:
 		return &bodyAnalysis{}
 	}
@@ -101,7 +101,7 @@ func (r *sqlAnalyzer) analyzeOtherLanguage(language string) {
 	r.addOpaqueCode("written in " + language)
 	for _, g := range globalVariablePatterns {
 		if strings.HasPrefix(language, g.language) && g.pattern.MatchString(string(r.l.Text())) {
-			r.addEffect(LeavesHiddenState, "global variables")
+			r.addEffect(LeavesHiddenState|LeavesPrivateState, "global variables")
 		}
 	}
 	r.scanUnparsed()

@@ -40,7 +40,7 @@ func (r *sqlAnalyzer) analyzeFirstWord(text string, n hashedName, t, next sqltex
 		if r.isClientSQL { // The lease knows whether its server has preloaded the library.
 			r.addEffect(hasExternalEffect, "")
 		} else {
-			r.addEffect(LeavesHiddenState|hasExternalEffect, "LOAD")
+			r.addEffect(LeavesHiddenState|LeavesPrivateState|hasExternalEffect, "LOAD")
 		}
 	case "declare":
 		r.inDeclare = r.isPLpgSQL
@@ -132,7 +132,7 @@ func (r *sqlAnalyzer) analyzeCreate(t sqltext.Token) {
 		// No catalog fetch will see a temporary function, so the effects of its body are attributed to the CREATE.
 		parts, _ := r.splitTopLevel(t.End, func(*sqltext.Lexer, sqltext.Token) bool { return false })
 		if parts == nil {
-			r.addEffect(LeavesHiddenState, "SQL that takes too long to analyze")
+			r.addEffect(LeavesHiddenState|LeavesPrivateState, "SQL that takes too long to analyze")
 			return
 		}
 		l = r.lexerForSpan(parts[0])

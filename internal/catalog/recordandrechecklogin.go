@@ -72,37 +72,24 @@ var (
 )
 
 const (
-	userQuery      = `SELECT 'user', rolcanlogin, rolconnlimit >= 0 FROM pg_roles WHERE rolname = session_user;`
+	userQuery      = `SELECT 'user', rolcanlogin, rolconnlimit >= 0, rolreplication OR rolsuper FROM pg_roles WHERE rolname = session_user;`
 	clusterIDQuery = `SELECT 'cluster', system_identifier FROM pg_control_system();`
 	// preloadsQuery returns the three lists of preloaded libraries, with NULL for a setting that the user may not read.
 	preloadsQuery = `SELECT 'preloads', CASE WHEN may THEN current_setting('shared_preload_libraries') END,` +
 		` CASE WHEN may THEN current_setting('session_preload_libraries') END, current_setting('local_preload_libraries')` +
 		` FROM pg_has_role('pg_read_all_settings', 'USAGE') AS may;`
-	// fdwQuery returns NULL in its last column if postgres_fdw is not installed. Otherwise the column says whether state.DisconnectFDWSQL
-	// can work.
-	fdwQuery = `SELECT 'fdw', true, (SELECT extversion <> '1.0' AND has_schema_privilege(extnamespace, 'USAGE')` +
-		` FROM pg_extension WHERE extname = 'postgres_fdw');`
-	// noUserMappingQuery returns true if the user can neither use nor create a user mapping. Views, foreign keys and SECURITY DEFINER
-	// functions run as their owner, so they let the user use the owner's mapping.
-	noUserMappingQuery = `SELECT 'unmapped', NOT EXISTS (SELECT FROM pg_user_mappings WHERE CASE WHEN umuser = 0 THEN true ELSE pg_has_role(umuser, 'MEMBER')` +
-		` OR EXISTS (SELECT FROM pg_class WHERE oid >= 16384 AND relowner = umuser AND (relhasrules OR relhastriggers))` +
-		` OR EXISTS (SELECT FROM pg_proc WHERE oid >= 16384 AND proowner = umuser AND prosecdef) END)` +
-		` AND NOT EXISTS (SELECT FROM pg_foreign_server WHERE has_server_privilege(oid, 'USAGE')) AND current_setting('is_superuser') = 'off';`
 )
 
-// UserMappingQuery returns a further row for ParseLoginState, which sets LoginState.LacksUserMapping. It is worth its cost only if the
-// remote sessions of postgres_fdw cannot be closed.
-var UserMappingQuery = loginPrologue + noUserMappingQuery
-
 // LoginStateQuery returns the rows for ParseLoginState. It is one transaction.
-var LoginStateQuery = loginPrologue + sessionQuery + clusterIDQuery + userQuery + serverEnvQuery + collationsQuery + fdwQuery + preloadsQuery +
-	defaultValuesQuery + roleDefaultsQuery
+var LoginStateQuery = loginPrologue + sessionQuery + clusterIDQuery + userQuery + serverEnvQuery + collationsQuery + extensionsQuery +
+	slotsQuery + preloadsQuery + defaultValuesQuery + roleDefaultsQuery
 
 // LoginStateQueryParts are separate queries that each return one row of LoginStateQuery. They are for a server that refuses some parts of
 // that query, because privileges on its system catalogs are revoked.
 var LoginStateQueryParts = []string{
 	loginPrologue + sessionQuery, loginPrologue + clusterIDQuery, loginPrologue + userQuery, loginPrologue + serverEnvQuery,
-	loginPrologue + collationsQuery, loginPrologue + fdwQuery, loginPrologue + preloadsQuery, loginPrologue + defaultValuesQuery,
+	loginPrologue + collationsQuery, loginPrologue + extensionsQuery, loginPrologue + slotsQuery, loginPrologue + preloadsQuery,
+	loginPrologue + defaultValuesQuery,
 	loginPrologue + roleDefaultsQuery,
 }
 
@@ -138,11 +125,8 @@ type LoginState struct {
 	HasConnectionLimit bool
 	// SetsKeepalives says that ALTER ROLE … SET or ALTER DATABASE … SET gives the session one of the tcp_keepalives settings.
 	SetsKeepalives bool
-	// HasFDW says that the database has postgres_fdw, and CanDisconnectFDW that the user can close its remote sessions.
-	HasFDW, CanDisconnectFDW bool
-	// LacksUserMapping says that UserMappingQuery has found no way for the user to open a remote session.
-	LacksUserMapping bool
-	ServerEnv        ServerEnv
+	HiddenStateSources
+	ServerEnv ServerEnv
 
 	// preloadedLibraries and preloadedPlugins are the libraries that the server process has loaded at its start. preloadedPlugins come from
 	// local_preload_libraries.
@@ -150,8 +134,8 @@ type LoginState struct {
 	settingsDigest                       string
 	permittedDefaultRoles                int
 	defaultValues                        *state.DefaultValues // nil if the server has refused defaultValuesQuery
-	// hasUserRow, hasFDWRow and hasDefaultsRow say that the server has answered userQuery, fdwQuery and roleDefaultsQuery.
-	hasUserRow, hasFDWRow, hasDefaultsRow bool
+	// hasUserRow and hasDefaultsRow say that the server has answered userQuery and roleDefaultsQuery.
+	hasUserRow, hasDefaultsRow bool
 }
 
 // ParseLoginState parses the rows of LoginStateQuery, or the rows of some of LoginStateQueryParts in the order of that list. trip is when
@@ -171,7 +155,8 @@ func ParseLoginState(rows [][][]byte, trip RoundTrip) (l LoginState) {
 			l.HasStatementTimeout = string(row[8]) != "0"
 		case isLoginRow(row, "cluster", 2):
 			l.Identity.ClusterID = string(row[1])
-		case isLoginRow(row, "user", 3):
+		case isLoginRow(row, "user", 4):
+			l.canReplicate = string(row[3]) == "t"
 			l.hasUserRow = true
 			l.HasConnectionLimit = string(row[2]) == "t"
 		case isLoginRow(row, "reads", 4+len(extensionDefaults)):
@@ -179,15 +164,20 @@ func ParseLoginState(rows [][][]byte, trip RoundTrip) (l LoginState) {
 			l.ServerEnv.defaultsDigest = string(row[3]) + changedExtensionDefaults(row[4:])
 		case isLoginRow(row, "collations", 2):
 			l.ServerEnv.collationsDigest = string(row[1])
-		case isLoginRow(row, "fdw", 3):
-			l.hasFDWRow = true
+		case isLoginRow(row, "extensions", 5):
 			l.HasFDW = len(row[2]) > 0
 			l.CanDisconnectFDW = string(row[2]) == "t"
+			l.HasDblink = string(row[3]) == "t"
+			l.extensionOIDs = string(row[4])
+		case isLoginRow(row, "slots", 2):
+			l.canListSlots = true
 		case isLoginRow(row, "preloads", 4):
 			l.preloadedLibraries = append(state.ParseLibraryList(string(row[1])), state.ParseLibraryList(string(row[2]))...)
 			l.preloadedPlugins = state.ParseLibraryList(string(row[3]))
 		case isLoginRow(row, "unmapped", 2):
-			l.LacksUserMapping = string(row[1]) == "t"
+			l.userMapping = presenceOf(string(row[1]) != "t")
+		case isLoginRow(row, "dblink", 2):
+			l.usableDblink = presenceOf(string(row[1]) == "t")
 		case isLoginRow(row, "values", 4):
 			l.defaultValues = parseDefaultValues(row)
 		case isLoginRow(row, "defaults", 5):
@@ -196,6 +186,7 @@ func ParseLoginState(rows [][][]byte, trip RoundTrip) (l LoginState) {
 			l.parseDefaults(string(row[3]), string(row[4]))
 		}
 	}
+	l.hidesExtensions = l.CanRecheck() && !l.KnowsExtensions()
 	return l
 }
 
@@ -239,10 +230,10 @@ func (l *LoginState) RecheckQuery(triggerRole state.Role) string {
 	if l.ServerEnv.defaultsDigest != "" {
 		sql += serverEnvQuery
 	}
-	if l.hasFDWRow {
-		sql += fdwQuery
+	if l.KnowsExtensions() {
+		sql += extensionsQuery
 	}
-	if l.LacksUserMapping {
+	if l.userMapping == absent {
 		sql += noUserMappingQuery
 	}
 	if l.hasDefaultsRow {
@@ -256,8 +247,9 @@ func (l *LoginState) RecheckQuery(triggerRole state.Role) string {
 func (l *LoginState) PassesRecheck(rows [][][]byte, trip RoundTrip) bool {
 	fails := func(row [][]byte) bool { return len(row) < 2 || string(row[1]) != "t" }
 	now := ParseLoginState(rows, trip)
-	beginsAlike := now.settingsDigest == l.settingsDigest && now.permittedDefaultRoles == l.permittedDefaultRoles && now.HasFDW == l.HasFDW
-	return !slices.ContainsFunc(rows, fails) && beginsAlike && l.ServerEnv.isUnchangedIn(&now.ServerEnv)
+	beginsAlike := now.settingsDigest == l.settingsDigest && now.permittedDefaultRoles == l.permittedDefaultRoles
+	hasSameExtensions := now.HasFDW == l.HasFDW && now.HasDblink == l.HasDblink
+	return !slices.ContainsFunc(rows, fails) && beginsAlike && hasSameExtensions && l.ServerEnv.isUnchangedIn(&now.ServerEnv)
 }
 
 // HasStaleDefaults reports whether the role's default settings or the login triggers differ between this login and a

@@ -28,7 +28,7 @@ const (
 	ChangesSessionObjects
 	// RunsUnlisten says that UNLISTEN may run.
 	RunsUnlisten
-	// LeavesHiddenState says that the code may leave session state that no query can detect and no reset removes.
+	// LeavesHiddenState says that the code may leave session state that no reset removes, and that most queries cannot detect.
 	LeavesHiddenState
 	// AdvancesSequence says that nextval or setval may be called.
 	AdvancesSequence
@@ -75,6 +75,9 @@ const (
 	// MayLeaveHiddenState replaces LeavesHiddenState for a name that may be a column rather than a function call (columnorfunctioncall.go),
 	// and for a copy of a replication slot that may be temporary.
 	MayLeaveHiddenState
+	// LeavesPrivateState comes with LeavesHiddenState, unless the state is a dblink connection or a replication slot, for which the server
+	// can be asked, or a seed or session user, which can be replaced. The console does not show this.
+	LeavesPrivateState
 	// AltersLoginDefaults says that a function may alter a role or a database, so that new logins may get other settings. The console does not show this.
 	AltersLoginDefaults
 	// hasExternalEffect says that code runs whose effects a rollback is not known to undo (externaleffects.go). The console does not show
@@ -142,6 +145,9 @@ func (e EffectFlags) String() string {
 func (e EffectFlags) MayWrite() bool {
 	return e&(callsVolatile|RunsOpaqueCode|RunsDDL|FunctionMayRunDDL|AltersTable) != 0
 }
+
+// MayCallUnknownFunction reports whether a statement has all the effects that are assumed for a function which the catalog lacks.
+func (e EffectFlags) MayCallUnknownFunction() bool { return e&unknownCodeEffects == unknownCodeEffects }
 
 // CallsAdvisoryLock reports whether the code has a call that takes an advisory lock. In contrast, MayTakeSessionLock may be only a guess.
 func (e EffectFlags) CallsAdvisoryLock() bool { return e&callsAdvisoryLock != 0 }

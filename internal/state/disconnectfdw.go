@@ -20,4 +20,6 @@ const MinVersionToDetectFDW = 15
 
 // fdwLoadedRowSQL is the part of SessionObjectsQuery that returns a row if the session has loaded postgres_fdw. The setting
 // postgres_fdw.application_name exists only from then on.
-const fdwLoadedRowSQL = ` UNION ALL SELECT 'r', NULL, NULL WHERE pg_catalog.current_setting('postgres_fdw.application_name', true) IS NOT NULL`
+const fdwLoadedRowSQL = ` UNION ALL SELECT 'r', NULL, NULL WHERE ` + hasLoadedFDWSQL
+
+const hasLoadedFDWSQL = `pg_catalog.current_setting('postgres_fdw.application_name', true) IS NOT NULL`

@@ -13,6 +13,8 @@ type InspectionRestrictions struct {
 	CannotListLocks bool
 	// CannotListSettings says that the server refuses to list its settings. Only settings whose names are known can be read then.
 	CannotListSettings bool
+	// CannotCheckHiddenState says that the server refuses a query of hidden_state_check.go, which it accepted at the login.
+	CannotCheckHiddenState bool
 	// deniedGuesses has the guessed names that belong to privileged settings of extensions, with spaces between them.
 	deniedGuesses string
 }
@@ -38,6 +40,8 @@ func (a *InspectionRestrictions) RestrictAfterDenial(refusal string) bool {
 		a.CannotListLocks = true
 	case strings.Contains(refusal, "pg_show_all_settings"):
 		a.CannotListSettings = true
+	case strings.Contains(refusal, "pg_get_replication_slots"), strings.Contains(refusal, "pg_extension"), strings.Contains(refusal, "plpgsql"):
+		a.CannotCheckHiddenState = true
 	case a.Catalogs < CannotReadCatalogs:
 		a.Catalogs++
 	}

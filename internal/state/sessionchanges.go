@@ -330,6 +330,9 @@ type InspectionResult struct {
 	HasTempSchema bool
 	// HasLoadedFDW says that the session has loaded postgres_fdw, and so may have sessions on other servers.
 	HasLoadedFDW bool
+	// HasHiddenState says that the session has a dblink connection or a temporary replication slot. IsUncheckable says that it may have one
+	// which the check could not show.
+	HasHiddenState, IsUncheckable bool
 	// FunctionSources has the bodies of the called functions that may leave state which no query shows.
 	FunctionSources []FunctionSource
 }
@@ -363,6 +366,10 @@ func (a *InspectionResult) AddRow(kind, name, value []byte) {
 		a.FunctionSources = append(a.FunctionSources, FunctionSource{Language: string(name), Text: text})
 	case string(kind) == "r":
 		a.HasLoadedFDW = true
+	case string(kind) == hiddenStateRow:
+		a.HasHiddenState = true
+	case string(kind) == uncheckableRow:
+		a.IsUncheckable = true
 	case string(kind) == "d":
 		a.unset = append(a.unset, setting)
 	case string(kind) == "n":
@@ -457,9 +464,9 @@ const ResetSettingsSQL = "RESET ROLE;RESET ALL"
 // DiscardSequencesSQL is the SQL that makes a session forget what currval and lastval return.
 const DiscardSequencesSQL = "DISCARD SEQUENCES"
 
-// ReseedRandomSQL is the SQL that undoes a setseed(). The clock makes the new seed independent of the old one.
-const ReseedRandomSQL = "SELECT pg_catalog.setseed(pg_catalog.hashtextextended(pg_catalog.concat(pg_catalog.random(), pg_catalog.clock_timestamp()," +
-	" pg_catalog.pg_backend_pid()), 0)::pg_catalog.float8 OPERATOR(pg_catalog./) 9.3e18)"
+// ReseedRandomSQL is the SQL that undoes a setseed(). The clock makes the new seed independent of the old one. It returns no row.
+const ReseedRandomSQL = "SELECT WHERE pg_catalog.setseed(pg_catalog.hashtextextended(pg_catalog.concat(pg_catalog.random(), pg_catalog.clock_timestamp()," +
+	" pg_catalog.pg_backend_pid()), 0)::pg_catalog.float8 OPERATOR(pg_catalog./) 9.3e18) IS NULL"
 
 // AdvisoryUnlockAllSQL is the SQL that releases a session's advisory locks.
 const AdvisoryUnlockAllSQL = "SELECT pg_catalog.pg_advisory_unlock_all()"

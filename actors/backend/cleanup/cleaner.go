@@ -2,6 +2,7 @@ package cleanup
 
 import (
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -9,6 +10,7 @@ import (
 	"fencepost/actors/backend/receipt"
 	"fencepost/actors/backend/serversession"
 	"fencepost/internal/conversation"
+	"fencepost/internal/ownsql"
 	"fencepost/internal/state"
 	"fencepost/internal/wire"
 )
@@ -58,6 +60,7 @@ const (
 	draining step = iota + 1
 	rollingBack
 	resetting
+	checking
 )
 
 var errNotIdleInTime = errors.New("the server connection did not become idle in time after its client disconnected")
@@ -117,7 +120,7 @@ func (c *Cleaner) Stop() {
 	c.run.step = 0
 }
 
-// IsResetting reports whether a cleanup waits for its ROLLBACK or its reset query. The last client's requests have all ended by then.
+// IsResetting reports whether a cleanup waits for its ROLLBACK, its reset query or its check. The last client's requests have all ended by then.
 func (c *Cleaner) IsResetting() bool { return c.run.step > draining }
 
 // abortOpenCopyOrBatch ends any exchange in which the server waits for the client: a COPY with CopyFail, and an extended-protocol batch
@@ -160,6 +163,10 @@ func (c *Cleaner) OnAnswers(answers AnswerSummary) {
 	r := &c.run
 	if answers.HasError && r.step != draining {
 		c.deps.Connection.CloseUncleanable(errors.New("the reset query failed"))
+		return
+	}
+	if answers.HasRows && r.step == checking {
+		c.deps.Connection.Close(errors.New("its last client may have left a dblink connection or a replication slot"), true)
 		return
 	}
 	switch now := c.deps.Clock.Now(); {
@@ -211,18 +218,37 @@ func (c *Cleaner) takeNextStep() {
 		connection.Close(errors.New("the transaction could not be ended"), false)
 	case !c.deps.Session.IsUsableAfterReset(r.resetQuery):
 		connection.Close(errors.New("a reset would remove the session state from login triggers or connect_query"), true)
-	case r.resetQuery != "" && r.step != resetting:
+	case r.resetQuery != "" && r.step < resetting:
 		r.step = resetting
 		c.sendStepQuery(r.resetQuery)
+		// DISCARD ALL returns no row that could be taken for one of the check's, so both can share a round trip.
+		if r.needsCheck() && serversession.IsDiscardAll(r.resetQuery) {
+			c.sendCheck()
+		}
 	case r.secondResetQuery != "":
 		c.sendStepQuery(r.secondResetQuery)
 		r.secondResetQuery = ""
+	case r.needsCheck():
+		c.sendCheck()
 	default:
 		c.stepTimer.Stop()
 		c.deps.Session.NoteCleanedUp(r.resetQuery)
 		c.run = run{}
 		connection.OnCleaned()
 	}
+}
+
+func (r *run) needsCheck() bool { return r.step < checking && len(r.HiddenStateCheck) > 0 }
+
+// sendCheck asks the server for state that no reset removes. The same query replaces a seed that the last client may have set, which spares
+// the next client a round trip.
+func (c *Cleaner) sendCheck() {
+	c.run.step = checking
+	sql := ownsql.Prologue + strings.Join(c.run.HiddenStateCheck, ";")
+	if c.deps.Session.TakeLastClientLeftovers(serversession.RandomSeed) {
+		sql += ";" + state.ReseedRandomSQL
+	}
+	c.sendStepQuery(sql)
 }
 
 // sendStepQuery sends the query of a step, after any queries that must precede it, and restarts the step's timer.

@@ -1,12 +1,12 @@
 // Package cleanup makes a server connection fit for its next client after the last client has left. It is pure.
 //
-//	draining ----> rollingBack ----> resetting ----> Connection.OnCleaned
-//	    |               |                |
-//	    +---------------+----------------+---------> the connection is closed
+//	draining ----> rollingBack ----> resetting ----> checking ----> Connection.OnCleaned
+//	    |               |                |               |
+//	    +---------------+----------------+---------------+--------> the connection is closed
 //
 // While draining, the answers to the last client are dropped. A request that still runs is cancelled, or is left to finish if the options
-// or a safety check require that (cancelabandoned.go). Then an open transaction is rolled back, and the reset query runs. A step that has
-// nothing to do is skipped.
+// or a safety check require that (cancelabandoned.go). Then an open transaction is rolled back, and the reset query runs. Last, the server
+// is asked for state that no reset removes. A step that has nothing to do is skipped.
 //
 // The invariant is that OnCleaned is called only when the server has answered everything, no transaction is open, the reset query has
 // succeeded, and no cancel can still arrive. If any of these conditions cannot be met, the connection is closed. A cleanup never commits
@@ -59,6 +59,8 @@ type ConnState struct {
 	ChecksBeforeCancel bool
 	// HasSQLPreparedStatements says that the session may have statements from a PREPARE.
 	HasSQLPreparedStatements bool
+	// HiddenStateCheck has statements that return a row if the session has state which no reset removes. It is empty if there can be none.
+	HiddenStateCheck []string
 	// IsBehindPooler says that another pooler may send two queries of this connection to different sessions.
 	IsBehindPooler bool
 }

@@ -53,6 +53,14 @@ func (s *State) NoteLeftovers(leftovers Leftovers, needsReset bool) {
 // LastClientLeftovers returns the state that the LastClient has left in its earlier leases.
 func (s *State) LastClientLeftovers() Leftovers { return s.lastClientLeftovers }
 
+// TakeLastClientLeftovers reports whether the LastClient has left any of the given kinds of state, and forgets them. The caller must remove
+// that state, or close the connection.
+func (s *State) TakeLastClientLeftovers(kinds Leftovers) bool {
+	has := s.lastClientLeftovers.Has(kinds)
+	s.lastClientLeftovers &^= kinds
+	return has
+}
+
 // EarlierClientLeftovers returns the state that the clients before the LastClient have left.
 func (s *State) EarlierClientLeftovers() Leftovers { return s.earlierClientLeftovers }
 

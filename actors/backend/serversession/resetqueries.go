@@ -51,6 +51,11 @@ func (s *State) IsUsableAfterReset(reset string) bool {
 
 func mayResetSettings(sql string) bool { return sql != "" && sql != unlisten }
 
+// IsDiscardAll reports whether a reset query is DISCARD ALL alone.
+func IsDiscardAll(reset string) bool {
+	return strings.EqualFold(strings.Trim(reset, "; "), "DISCARD ALL")
+}
+
 // QueriesBeforeReset returns the queries that must precede a reset query. They need no round trip of their own. Only DISCARD ALL needs any:
 // RESET ROLE on a server with HasRoleResetBug, and a change of the isolation level in a read-only session.
 //
@@ -58,7 +63,7 @@ func mayResetSettings(sql string) bool { return sql != "" && sql != unlisten }
 // transactions. DISCARD ALL cannot share a transaction with ownsql.SetReadCommitted. So the session's default level is changed first, and
 // DISCARD ALL undoes the change. The change is made whatever the current level is, because the server does not report the level.
 func (s *State) QueriesBeforeReset(reset string) (queries []string) {
-	if !strings.EqualFold(strings.Trim(reset, "; "), "DISCARD ALL") {
+	if !IsDiscardAll(reset) {
 		return nil
 	}
 	if s.resetConstraints.HasRoleResetBug {

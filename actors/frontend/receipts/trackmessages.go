@@ -142,7 +142,7 @@ func (t *Collector) codeInfoFor(effects catalog.SideEffects) commitoutcome.Calle
 
 // classifyStatement classifies the statement of m, which must be the Query or Parse that r has analysed last.
 func (t *Collector) classifyStatement(r *relay.ChunkForwarder, m request.Message, effects catalog.SideEffects) commitoutcome.Statement {
-	if r.Mode == shared.SessionMode { // There is no catalog, but the text itself may show that it acts outside its transaction.
+	if r.Mode == shared.SessionMode { // The catalog is not consulted, but the text itself may show that it acts outside its transaction.
 		effects = catalog.AssumeHarmless.IndirectEffectsOf(m.SQLText())
 	}
 	return commitoutcome.ClassifyStatement(r.LastSQL.AnalyseWrites(m.SQLText()), r.LastSQL.Facts, t.codeInfoFor(effects))

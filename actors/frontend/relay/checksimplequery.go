@@ -142,6 +142,7 @@ func (r *ChunkForwarder) noteLongQuery(m request.Message) {
 // noteFunctionCall records the possible side effects of a FunctionCall message. A returned error ends the session.
 func (r *ChunkForwarder) noteFunctionCall(m request.Message) *pgerr.Error {
 	if r.Mode == shared.SessionMode {
+		r.noteFunctionCallInSessionMode(m)
 		return nil
 	}
 	r.lastUnnamedParse.hasNoSideEffects = false // The function may run DDL.

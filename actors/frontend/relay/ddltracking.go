@@ -86,8 +86,8 @@ func (l *Lease) answerMayConcernDDL(seen *backend.AnswerSummary) bool {
 
 // noteDDLAnswers notes what a chunk of answers says about DDL and its commit.
 func (l *Lease) noteDDLAnswers(seen *backend.AnswerSummary) {
-	// The statement's text was not analysed, so only its command tag shows the DDL.
-	if seen.RanCreateAlterOrDo && (l.Mode == shared.SessionMode || l.Session.UninspectedChanges.MayHaveEffect(sqltext.TooLong)) {
+	// The statement's text was not analysed, or its execution was not followed as in session mode. So only its command tag shows the DDL.
+	if seen.RanCreateAlterOrDo && (l.sessionCode.mayRunDDL() || l.Session.UninspectedChanges.MayHaveEffect(sqltext.TooLong)) {
 		l.noteDDL(catalog.RunsDDL)
 		l.DDL.mustNotifyFleet = l.DDL.mustNotifyFleet || seen.MayHaveDefinedCode
 	}

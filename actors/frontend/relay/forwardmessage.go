@@ -159,6 +159,7 @@ func (r *ChunkForwarder) noteInSessionMode(m *request.Message) {
 		if facts.Has(sqltext.SystemMentions) {
 			r.noteProcessIDs(catalog.FlagsOfMentions(facts.Traits), m.Type == wire.MsgParse && !m.IsUnnamedParse())
 		}
+		r.noteCodeInSessionMode(m)
 	}
 	if m.Type == wire.MsgQuery {
 		r.noteMultiCommitStatement(*facts, catalog.CatalogUntrusted)

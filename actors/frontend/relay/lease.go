@@ -89,6 +89,7 @@ type leaseState struct {
 	ending      requestEnding        // code_guard.go
 
 	sessionStatements *SessionModeStatements // sessionmodeprepared.go
+	sessionCode       sessionModeCode        // session_mode_leftovers.go
 	tempBuffers       tempBuffersUse         // tempbuffers.go
 	clientNamed       *clientNamedStatements // sqlexecute.go
 
@@ -186,8 +187,11 @@ func (l *Lease) RecordEffectsBeforeCheckin() {
 		l.publishDDL()
 	}
 	if l.Mode == shared.SessionMode {
-		l.suspectFDWConnections()
-	} else if !isIdle && l.checkConcurrentDDL() {
+		l.noteLeavingInSessionMode()
+		return
+	}
+	l.noteLeavingUninspected()
+	if !isIdle && l.checkConcurrentDDL() {
 		l.Leftovers.NeedsReset = true
 	}
 }

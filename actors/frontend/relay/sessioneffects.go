@@ -35,6 +35,9 @@ func (r *ChunkForwarder) noteStatementEffects(facts sqltext.Facts) {
 	if facts.Session != nil {
 		r.followSettingsRead(facts.Session.SettingsRead)
 	}
+	if r.SideEffects.Flags&catalog.RunsOpaqueCode != 0 {
+		r.noteOpaqueCode()
+	}
 	r.noteRoleOrDatabaseDDL(facts)
 	r.suspectLoginChanges(facts, r.SideEffects.Flags)
 	r.NoteSessionEffects(facts.Session, &r.SideEffects)
@@ -99,23 +102,6 @@ func (l *Lease) NoteSessionEffects(report *sqltext.SessionReport, effects *catal
 	l.Session.UninspectedChanges.AddGuessedSettings(effects.GuessedSettings)
 	if effects.Flags&catalog.MayTakeSessionLock != 0 {
 		l.Session.UninspectedChanges.SuspectAdvisoryLocks()
-	}
-}
-
-// noteTextInSessionMode records the state that a text may leave and that server_reset_query does not remove. Nothing is inspected in
-// session mode, so any DDL or function call is assumed to have used a temporary table.
-func (l *Lease) noteTextInSessionMode(facts sqltext.Facts) {
-	if facts.MayAffectSession(sqltext.MayPinSession | sqltext.CallsUserCode) {
-		l.tempBuffers.isUsed = true
-	}
-	if facts.MayAffectSession(sqltext.SetsTempBuffers) {
-		l.tempBuffers.isResized = true
-	}
-	if facts.MayAffectSession(sqltext.LeavesInvisibleState | sqltext.LoadsLibrary) {
-		l.noteStateSurvivingDiscard(facts.MayAffectSession(sqltext.LeavesPermanentState | sqltext.LoadsLibrary))
-	}
-	if facts.MayAffectSession(sqltext.CreatesReplicationSlot) { // DISCARD ALL does not drop a temporary slot.
-		l.Leftovers.Leftovers |= serversession.IrremovableState
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/actors/backend/serversession"
-	"fencepost/internal/catalog"
 	"fencepost/internal/ownsql"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/sqltext"
@@ -95,7 +94,11 @@ func (l *Lease) inspectionMessages(sparesUnnamed bool) (out []byte) {
 	if query.ChecksAdvisoryLocks {
 		out = appendRun(out, state.AdvisoryLocksQuery)
 	}
-	return wire.AppendSync(append(out, objectsQuery...))
+	out = append(out, objectsQuery...)
+	for _, sql := range l.hiddenStateCheck() {
+		out = appendRun(out, sql)
+	}
+	return wire.AppendSync(out)
 }
 
 func appendRunUnnamed(out []byte, sql string) []byte {
@@ -177,12 +180,7 @@ func (l *Lease) ApplyInspectionResult(answers []byte) {
 	if changes.LastInspection.Catalogs == state.CannotReadCatalogs && answer.HasTempSchema {
 		l.Leftovers.Leftovers |= serversession.UntrackedObjects
 	}
-	if changes.MayHaveEffect(sqltext.RunsUnseenCode) && l.mayHaveLoadedFDW(&answer) {
-		l.Leftovers.Leftovers |= serversession.FDWSessions
-	}
-	if catalog.CallsLeaveHiddenState(changes.UnknownFunctions(), answer.FunctionSources) {
-		changes.AddStatement(&sqltext.SessionReport{Effects: sqltext.LeavesInvisibleState | sqltext.LeavesPermanentState}, nil)
-	}
+	l.applyHiddenStateResult(&answer)
 	l.updateSessionState(&answer)
 }
 

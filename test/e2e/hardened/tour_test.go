@@ -173,7 +173,8 @@ func (s *site) tourSessions() {
 	// Fencepost sends these only in rare cases, and their text is fixed.
 	direct := MustLogin(t, s.Direct())
 	defer direct.Terminate()
-	direct.Does(t, state.ResetSessionSQL, state.ReseedRandomSQL, state.DisconnectFDWSQL, catalog.UserMappingQuery, role.AuroraRecheckQuery)
+	direct.Does(t, state.ResetSessionSQL, state.ReseedRandomSQL, state.DisconnectFDWSQL, catalog.UserMappingQuery, role.AuroraRecheckQuery,
+		catalog.DblinkUsableQuery, state.LoadedFDWQuery, state.LeaveRoleQuery, strings.Join(state.DblinkStatements, ";"))
 }
 
 func (s *site) tourChannels() {

@@ -106,3 +106,26 @@ func createForeignTables(l *Lab) {
 			CREATE VIEW %[1]s AS TABLE foreign_%[1]s; GRANT SELECT ON %[1]s TO PUBLIC`, name, query))
 	}
 }
+
+// PostgreSQL 12 can neither show nor close a remote session. Without pg_extension, only the user mappings show that there may be one.
+func TestRemoteSessionsFromUnreadCode(t *testing.T) {
+	onEachVersion(t, func(t *testing.T, version string) {
+		revocations := []string{"", "REVOKE SELECT ON pg_extension FROM PUBLIC"}
+		if version >= "15" { // From this version on, a setting shows that the session has loaded the extension.
+			revocations = append(revocations, "REVOKE SELECT ON pg_extension, pg_user_mappings FROM PUBLIC")
+		}
+		for _, revoke := range revocations {
+			l := newJobLab(t, version, revoke)
+			createForeignTables(l)
+			setJob(l, "TABLE sets")
+			if revoke == "" {
+				awaitCatalog(l)
+			}
+			for _, at := range []Place{l.Direct(), l.Session(), l.Transaction()} {
+				for _, first := range [][]string{{"SELECT run_job()"}, {"BEGIN", "SELECT run_job()", "COMMIT AND CHAIN"}} {
+					nextClientSees(t, at, first, "TABLE shows", ".")
+				}
+			}
+		}
+	})
+}
