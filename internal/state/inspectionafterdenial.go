@@ -27,7 +27,9 @@ const (
 	CanReadAllCatalogs ReadableCatalogs = iota
 	// CannotReadPgProc leaves out pg_proc.
 	CannotReadPgProc
-	// CannotReadCatalogs leaves out pg_roles and pg_depend too.
+	// CannotReadPgRoles leaves out pg_roles too.
+	CannotReadPgRoles
+	// CannotReadCatalogs leaves out pg_depend too.
 	CannotReadCatalogs
 )
 

@@ -29,7 +29,7 @@ const settingsQueryPrefix = `WITH declared AS (SELECT name, setting, source, con
 //	'd'  the session has not set it, or it is a privileged setting that has its login value
 func settingsQuery(p ReadableCatalogs) string {
 	isSuperuser := `(SELECT r.rolsuper FROM pg_catalog.pg_roles AS r WHERE r.rolname OPERATOR(pg_catalog.=) SESSION_USER)`
-	if p == CannotReadCatalogs { // a superuser would have had the privilege
+	if p >= CannotReadPgRoles { // a superuser would have had the privilege
 		isSuperuser = `false`
 	}
 	const isOpenToAll, isDefault = `s.context OPERATOR(pg_catalog.=) 'user'`, `s.setting OPERATOR(pg_catalog.=) s.reset_val`

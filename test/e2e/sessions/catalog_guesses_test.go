@@ -75,3 +75,19 @@ func TestHiddenLocksPinOnlyTheirOwner(t *testing.T) {
 	owner.Does(t, "DISCARD ALL")
 	other.Does(t, "SELECT 1")
 }
+
+// Finding a temporary table needs only pg_depend.
+func TestTemporaryTableIsFoundWithoutPgRoles(t *testing.T) {
+	onEachVersion(t, func(t *testing.T, version string) {
+		l := newJobLab(t, version, "REVOKE SELECT ON pg_roles FROM PUBLIC")
+		l.Set("default_pool_size = 2")
+		setJob(l, "CREATE TEMP TABLE mine AS SELECT 7")
+		for _, at := range []Place{l.Direct(), l.Transaction()} {
+			owner, other := MustLogin(t, at), MustLogin(t, at)
+			owner.Does(t, "SELECT run_job()")
+			other.Does(t, "BEGIN")
+			other.Asks(t, "SELECT to_regclass('mine')", "NULL")
+			owner.Asks(t, "TABLE mine", "7")
+		}
+	})
+}
