@@ -30,6 +30,8 @@ const (
 var (
 	markPattern        = regexp.MustCompile(`<\d+>`)
 	transactionCommand = regexp.MustCompile(`\b(BEGIN|COMMIT|ROLLBACK)\b( TO)?`)
+	// dollarQuoted matches the body of a DO block, whose BEGIN opens no transaction.
+	dollarQuoted = regexp.MustCompile(`\$\$.*?\$\$`)
 )
 
 // commitRelay stands in front of a server, and drops the messages of chosen transactions. It recognizes a commit by the rules of the
@@ -164,7 +166,7 @@ func (c *relayedConn) follow(message []byte) (sql string, commits bool) {
 	case wire.MsgQuery:
 		sql = first
 	}
-	for _, command := range transactionCommand.FindAllString(sql, -1) {
+	for _, command := range transactionCommand.FindAllString(dollarQuoted.ReplaceAllString(sql, ""), -1) {
 		c.inBlock = command == "BEGIN" || command == "ROLLBACK TO"
 		commits = commits || command == "COMMIT"
 	}
