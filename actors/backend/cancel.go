@@ -7,6 +7,7 @@ import (
 	"fencepost/actors/backend/cancellease"
 	"fencepost/actors/backend/cleanup"
 	"fencepost/internal/auth"
+	"fencepost/internal/state"
 	"fencepost/internal/tracing"
 	"fencepost/internal/wire"
 )
@@ -99,6 +100,7 @@ func (b *Backend) checkBeforeCancel(asked cleanup.CancelSafetyCheckParams, then 
 func (b *Backend) SameServer(applicationName string) Target {
 	t := b.target
 	t.Hosts, t.Connect, t.Catalog, t.Identify = nil, nil, nil, false
+	t.ClientSettings = state.Settings{}
 	t.Need = auth.OptionalLogin
 	if t.PresentSource != nil {
 		t.Source = t.PresentSource()

@@ -72,6 +72,8 @@ type Target struct {
 	// Params go into the startup packet. Connect, if not nil, runs behind the login.
 	Params  map[string]string
 	Connect *ConnectQuery
+	// ClientSettings go into the startup packet too, and override Params and the settings of Connect.
+	ClientSettings state.Settings
 	// Keepalives, if not nil, adds TCP keepalives to Params.
 	Keepalives *ServerSideKeepaliveDialer
 	// Catalog, if not nil, is that of the database: the login finds out its Origin and what is Triggered.
@@ -109,6 +111,8 @@ type Login struct {
 	// GuardRows are the rows of codeguard.LoginQuery, if Target.IsGuarded is set.
 	GuardRows [][][]byte
 
+	// ClientSettings are those of the Target, unless the server has refused them.
+	ClientSettings state.Settings
 	// Serializable says that the session's transactions were SERIALIZABLE by default at login, which a standby refuses.
 	Serializable bool
 
@@ -166,9 +170,9 @@ func (d ServerDialer) Dial(ctx context.Context, t Target) (*Login, error) {
 	case t.Hosts != nil:
 		return t.Hosts.dial(ctx, t, d)
 	case t.Connect != nil:
-		return t.Connect.dial(t, func(t Target) (*Login, error) { return dialHost(ctx, t) })
+		return t.Connect.dial(t, func(t Target) (*Login, error) { return dialWithClientSettings(ctx, t) })
 	}
-	return dialHost(ctx, t)
+	return dialWithClientSettings(ctx, t)
 }
 
 func dialHost(ctx context.Context, t Target) (*Login, error) {

@@ -201,7 +201,7 @@ func (f *Frontend) tryPinBackend() bool {
 		f.fail(pgerr.PinnedToStandby(session.Pins.String()))
 		return false
 	case b.PinReasons() == 0:
-		f.lane.Send(f.Root, &lane.Kept{Backend: b}) // From here on the lane must notify this client when its session has to end.
+		f.leaseLane().Send(f.Root, &lane.Kept{Backend: b}) // From here on the lane must notify this client when its session has to end.
 		f.sessions.pins.logPinnedClient(&f.Client, session.Pins)
 	}
 	return true

@@ -27,7 +27,8 @@ func (f *Frontend) cancelQuery(m *cancelkey.CancelQuery) {
 		f.lease.standbyRead.CancelHeldAnswer()
 	case f.phase == phase.Active:
 		if f.lease.noteCancel() {
-			f.lane.Send(f.Root, &lane.CancelLease{Backend: f.lease.Backend, Cancel: &backend.Cancel{Holder: f, Done: m.Done, Failed: m.Failed}})
+			cancel := &backend.Cancel{Holder: f, Done: m.Done, Failed: m.Failed}
+			f.leaseLane().Send(f.Root, &lane.CancelLease{Backend: f.lease.Backend, Cancel: cancel})
 			return // the backend calls Done
 		}
 	case f.waitsWithLoneSync():
@@ -79,7 +80,7 @@ func (f *Frontend) cancelForQueryTimeout() {
 	interrupt := &backend.Interrupt{Holder: f, ReplyTo: f.Self, Lease: l.number, MayCommit: f.mayHaveCommitted(), Access: f.pendingRequestAccess()}
 	if l.noteCancel() {
 		l.timeout.cancelIsUnderWay = true
-		f.lane.Send(f.Root, &lane.InterruptLease{Backend: l.Backend, Interrupt: interrupt})
+		f.leaseLane().Send(f.Root, &lane.InterruptLease{Backend: l.Backend, Interrupt: interrupt})
 	}
 }
 

@@ -12,8 +12,9 @@ import (
 // requestCatalogIfDue requests a background read of the catalog on the lease's server, if a read is due.
 func (f *Frontend) requestCatalogIfDue() {
 	l := f.lease
-	if catalogWatch := l.CatalogWatch(); f.Route.SessionIsolation != shared.IsolateBySQLText && catalogWatch.IsFetchDueFor(f.Now(), l.Backend.CatalogNeed()) {
-		source := lane.CatalogReadRequest{Watch: catalogWatch, Backend: l.Backend, Spec: f.Route.Spec, Lane: f.lane.PID, Loop: f.Loop}
+	catalogWatch := l.CatalogWatch()
+	if f.Route.SessionIsolation != shared.IsolateBySQLText && catalogWatch.IsFetchDueFor(f.Now(), l.Backend.CatalogNeed()) {
+		source := lane.CatalogReadRequest{Watch: catalogWatch, Backend: l.Backend, Spec: f.Route.Spec, Lane: f.leaseLane().PID, Loop: f.Loop}
 		catalogs.RequestReadIfDue(f.Root, f.Deps.Catalogs, source)
 	}
 }

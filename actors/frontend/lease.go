@@ -11,6 +11,7 @@ import (
 	"fencepost/actors/frontend/shared"
 	"fencepost/actors/frontend/standby"
 	"fencepost/actors/lane/pool"
+	"fencepost/internal/eventloop"
 	"fencepost/internal/monotime"
 	"fencepost/internal/state"
 )
@@ -38,6 +39,8 @@ type lease struct {
 type leaseState struct {
 	// number is unique among the leases of an event loop. Messages that may arrive after the lease has ended carry this number.
 	number uint64
+	// otherLane is lane.Granted.Lane. See leaseLane.
+	otherLane *eventloop.ActorAddress
 	// These are the features that the Frontend calls directly, for example when the connection is lost. Each is nil unless it has joined
 	// the lease.
 	sequenceHold *lastvalwait.BackendHold
@@ -111,7 +114,7 @@ func (l *lease) continuesAfterTransaction() bool {
 
 // checkIn ends the lease and returns the connection to the lane.
 func (f *Frontend) checkIn(condition pool.Condition) {
-	b := f.lease.Backend
+	b, owner := f.lease.Backend, f.leaseLane()
 	f.LogDebugStep(b, "client returned its server connection")
 	needsCleanup := f.lease.AbandonGuard() || b.Session.MayBeListening()
 	if condition == pool.Clean && needsCleanup {
@@ -123,7 +126,7 @@ func (f *Frontend) checkIn(condition pool.Condition) {
 	f.checkin.Backend = b
 	f.checkin.Condition = condition
 	f.checkin.ForLogin = f.startup != nil
-	f.lane.Send(f.Root, &f.checkin)
+	owner.Send(f.Root, &f.checkin)
 }
 
 func (f *Frontend) endLease() {

@@ -31,6 +31,10 @@ func (f *Frontend) onCheckoutRefused(m *lane.Refused) {
 		return
 	}
 	e := m.Err
+	if f.session.LoginSettings != client.NoSettings && pgerr.RefusesSetting(e.Code) {
+		f.checkOutSharedInstead()
+		return
+	}
 	f.TraceCheckoutWait(f.requested, nil, e)
 	if f.failover.CanCheckBuiltinsOnStandby() {
 		f.follow(f.failover.CheckBuiltinsOnStandby())

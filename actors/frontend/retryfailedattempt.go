@@ -94,11 +94,12 @@ func (f *Frontend) retry(why retryReason, condition pool.Condition) {
 	wasCancelled := wasSent && l.Journal.Cancelled()
 	switch chooseRetryStep(why, wasCancelled, l.standbyRead != nil && l.standbyRead.ClientHasHadAnswer) {
 	case requeueAtSamePosition:
+		owner := f.leaseLane()
 		f.endLease()
 		if f.phase != phase.Waiting { // The phase is still Waiting if nothing was sent on the connection.
 			f.enter(phase.Waiting)
 		}
-		f.lane.Send(f.Root, &lane.Spoiled{Backend: l.Backend, Checkout: &f.attempt.Checkout})
+		owner.Send(f.Root, &lane.Spoiled{Backend: l.Backend, Checkout: &f.attempt.Checkout})
 	case requeueWithOldDeadline:
 		f.checkIn(condition)
 		f.checkOut(f.attempt.Deadline)

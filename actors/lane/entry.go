@@ -164,6 +164,7 @@ func (e *entry) target() backend.Target {
 	target := hp.loginTarget()
 	target.Connect, target.Catalog, target.SamplesFunctions = l.spec.Connect, l.spec.Catalog, l.spec.SamplesFunctions
 	target.IsGuarded = l.spec.IsGuarded
+	target.ClientSettings = l.key.LoginSettings
 	target.Need, target.PresentSource = hp.loginPurpose(), e.currentPasswordSource()
 	if e.wantedKeepalives {
 		target.Keepalives = &l.keepalives

@@ -60,9 +60,9 @@ func (l *Lane) hostPoolToCheck(m *Attach) (found *hostPool) {
 	return found
 }
 
-// hasOpenConnections reports whether the pool has a connection to the host, on any event loop.
+// hasOpenConnections reports whether the pool has a connection to the host, on any event loop and with any LoginSettings.
 func (hp *hostPool) hasOpenConnections() bool {
-	return hp.opened() > 0 || hp.machine.Elsewhere.Open > 0
+	return hp.opened() > 0 || hp.machine.Elsewhere.Open > 0 || hp.seat.UsedWithOtherLoginSettings() > 0
 }
 
 func (hp *hostPool) poolLogin() logincheck.Login {

@@ -177,15 +177,17 @@ func (l *Lane) retireIfUnused() {
 	now := l.loop.Now()
 	switch {
 	case l.clients > 0:
+	case l.key.hasLoginSettings():
+		l.retireIfLoginSettingsAreUnused()
 	case l.key.Replication != nil && l.size() > 0:
 		l.control(Drain)
 	case l.key.Replication != nil, l.spec.Auto && l.size() == 0 && slices.ContainsFunc(l.hostPools, (*hostPool).missing):
-		l.root.Send(l.ctx.Parent(), unused{l.key})
+		l.root.Send(l.parent, unused{l.key})
 	case l.emptied.IsZero():
 		l.emptied = now
 	case l.spec.Keep > 0 && l.size() == 0 && now.Sub(l.emptied) >= l.spec.Keep:
 		l.deps.Log.Info().Str("pool", l.name()).Msg("cleaning up idle pool")
-		l.root.Send(l.ctx.Parent(), unused{l.key})
+		l.root.Send(l.parent, unused{l.key})
 	}
 }
 

@@ -22,7 +22,7 @@ func (s *spares) keep(l *Lane) {
 		return
 	}
 	now := l.loop.Now()
-	if l.clients > 0 {
+	if l.clients > 0 || l.key.hasLoginSettings() && l.write.busy() > 0 {
 		s.used = now
 	}
 	if s.wanted = applies && now.Sub(s.used) < sparesFor; s.wanted {

@@ -111,6 +111,9 @@ func grantRoutedRead(e *entry, co *Checkout) {
 	case hp.diversions.conflictWatch.RejectsNewReads(l.loop.Now()):
 		e.putBack(nil)
 		declineRoutedRead(l, co, reads.NoStandbyConnection)
+	case l.key.hasLoginSettings() && v.Elected != "" && primaryServerEnv(l) == nil: // The standby cannot be compared with the primary yet.
+		e.putBack(nil)
+		declineRoutedRead(l, co, reads.NoStandbyConnection)
 	case e.b.Login().Serializable:
 		declineSerializable(e, co)
 	case admission == catchup.HasAllCommits:

@@ -90,7 +90,8 @@ func (r *sqlAnalyzer) fastPathCalls(text []byte) bool {
 		w := builtinWords.get(h)
 		needsFullAnalysis := w != nil && (w.flags&^(sessionDependent|trackedInClientSQL) != 0 || w.keyword == "treat")
 		isBuiltin := w != nil && w.isCallable
-		if needsFullAnalysis || !isBuiltin && !r.c.isCallable(hashedName{hash: h}) {
+		mayResetSetting := w != nil && w.keyword == "set_config" && mayContainLetters(text[at:], "null")
+		if needsFullAnalysis || mayResetSetting || !isBuiltin && !r.c.isCallable(hashedName{hash: h}) {
 			return false
 		}
 		r.addNameUse(hashedName{hash: h}, useCall.asSet())

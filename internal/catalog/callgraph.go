@@ -272,7 +272,7 @@ func (g *callGraph) effectsIDForCallers(n graphNode) int32 {
 	if mayBeColumn {
 		effects.Flags = effects.Flags.asPossibleCall()
 	}
-	effects.ResetSettings = nil // The call is only a guess, which is not worth a warning to the client.
+	effects.ResetSettings = nil // The call is only a guess, which is not worth an error for the client.
 	return g.interned.intern(effects)
 }
 

@@ -9,31 +9,37 @@ import (
 	"fencepost/internal/state"
 )
 
-// A RESET in a function restores the server's default, whereas on a direct connection it would restore the value from the client's startup
-// packet. Fencepost cannot correct the value before the function continues. So the catalog records which code resets settings, and the
-// client gets a warning.
+// A RESET in a function restores the value with which the server connection has logged in, and Fencepost cannot correct the value before
+// the function continues. So the catalog records which code resets settings. Such code runs only on a connection that has logged in with
+// the client's values.
 
-// SettingsResetByCode is the set of settings that some code resets. It is immutable. A nil pointer is the empty set, but Contains and
-// LostStartupSettings must not be called on it.
+// SettingsResetByCode is the set of settings that some code resets. It is immutable. A nil pointer is the empty set, but Contains must not
+// be called on it.
 type SettingsResetByCode struct {
 	names []string // sorted
 }
 
 const (
 	allSettings = "all"
-	// maxResetNames limits the number of names in a SettingsResetByCode. Further names are dropped.
+	// maxResetNames limits the number of names in a SettingsResetByCode. With more names, the set is everySetting.
 	maxResetNames = 32
 )
 
+var everySetting = &SettingsResetByCode{[]string{allSettings, "role"}}
+
 // union returns the union, which is r itself if other adds nothing.
 func (r *SettingsResetByCode) union(other *SettingsResetByCode) *SettingsResetByCode {
+	hasEverySetting := r != nil && r.Contains(allSettings) && r.Contains("role")
 	switch {
-	case other == nil:
+	case other == nil, hasEverySetting:
 		return r
 	case r == nil:
 		return other
 	}
-	all, _ := sortedUnion(r.names, other.names, maxResetNames)
+	all, isComplete := sortedUnion(r.names, other.names, maxResetNames)
+	if !isComplete {
+		return everySetting
+	}
 	if len(all) == len(r.names) {
 		return r
 	}
@@ -46,19 +52,28 @@ func (r *SettingsResetByCode) Contains(name string) bool {
 	return isAmongAll || slices.Contains(r.names, name)
 }
 
-// LostStartupSettings returns the names of the client's startup settings that the code would reset. It includes only the settings that can
-// change the result of a query.
-func (r *SettingsResetByCode) LostStartupSettings(startup state.Settings) (names []string) {
-	for _, x := range startup.List() {
-		if r.Contains(x.Name) && affectsQueryResults(x.Name) && !isEquivalentToDefault(x) {
-			names = append(names, x.Name)
+// FirstAmong returns the name of the first of the given settings that the code resets, or "" if it resets none of them.
+func (r *SettingsResetByCode) FirstAmong(settings state.Settings) string {
+	if r == nil {
+		return ""
+	}
+	for x := range settings.All {
+		if r.Contains(x.Name) {
+			return x.Name
 		}
 	}
-	return names
+	return ""
 }
 
-// affectsQueryResults reports whether a setting can change the result of a query, so that its reset is worth a warning. It is false for
-// settings such as work_mem and application_name.
+// ResultAffectingSettings returns those of a client's startup settings whose reset can change the result of a query.
+func ResultAffectingSettings(startup state.Settings) state.Settings {
+	return state.MakeSettings(slices.DeleteFunc(startup.List(), func(x state.Setting) bool {
+		return !affectsQueryResults(x.Name) || isEquivalentToDefault(x)
+	}))
+}
+
+// affectsQueryResults reports whether a setting can change the result of a query. It is false for settings such as work_mem and
+// application_name.
 func affectsQueryResults(name string) bool {
 	isCustom := strings.Contains(name, ".") && name != sqltext.ReadsOption
 	return isCustom || slices.Contains(resultAffectingSettings, name)
@@ -78,9 +93,12 @@ func (r *sqlAnalyzer) addSettingReset(name string, mayBeLocal bool) {
 	if name == "session_authorization" {
 		name = "role"
 	}
-	deservesWarning := name == allSettings || affectsQueryResults(name)
-	if mayBeLocal && deservesWarning { // A SideEffects value without any flag is dropped, and its ResetSettings with it.
+	affectsResults := name == allSettings || affectsQueryResults(name)
+	if mayBeLocal && affectsResults { // A SideEffects value without any flag is dropped, and its ResetSettings with it.
 		r.addEffect(MayChangeParsing, "")
+		if r.body == nil { // addEffect leaves this flag out for the client's own SQL.
+			r.Flags |= MayChangeParsing
+		}
 	}
 	if r.body != nil {
 		r.body.resetSettings = r.body.resetSettings.union(&SettingsResetByCode{[]string{name}})

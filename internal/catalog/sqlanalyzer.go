@@ -358,7 +358,7 @@ func (r *sqlAnalyzer) addNameUse(n hashedName, as useKindSet) {
 			if found.Flags&AdvancesSequence != 0 {
 				found.SequenceKey = uint32(n.hash) | 1
 			}
-			if n.hash == anyName { // A computed name is only a guess, which is not worth a warning to the client.
+			if n.hash == anyName { // A computed name is only a guess, which is not worth an error for the client.
 				found.ResetSettings = nil
 			}
 			r.Merge(found)

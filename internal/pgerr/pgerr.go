@@ -170,6 +170,11 @@ func LoginDenied(code string) bool {
 	return code == ObjectNotInPrerequisite
 }
 
+// RefusesSetting reports whether a server's error at a login may concern a setting of the startup packet, such as a role that is gone.
+func RefusesSetting(code string) bool {
+	return code == InvalidParameterValue || code == InsufficientPrivilege
+}
+
 // RaisedInPLpgSQL reports whether a server's error is of class P0, as that of a plain RAISE EXCEPTION is.
 func RaisedInPLpgSQL(code string) bool { return ValidCode(code) && code[:2] == "P0" }
 

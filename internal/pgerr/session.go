@@ -127,12 +127,22 @@ func NumbersNotKept() *Error {
 			"From now on, Fencepost keeps sequence values for the clients of this database."}
 }
 
-// ResetInFunction warns of a statement whose code can reset a setting to the server's default instead of the client's startup value.
-func ResetInFunction(setting string) *Error {
-	return &Error{Severity: SeverityWarning, Code: Warning,
-		Message: "a function or DO block may reset \"" + setting + "\" to the server's default",
-		Detail:  "That default then replaces the value from the connection string, possibly for the rest of the session.",
-		Hint:    "Use the function's SET clause instead of SET and RESET, or move the value from the connection string to ALTER ROLE ... SET."}
+// ResetNeedsOtherConnection is for a statement whose code can reset a setting of the client's connection string, on a server connection
+// that has logged in without that setting. The statement is not carried out.
+func ResetNeedsOtherConnection(setting string) *Error {
+	return &Error{Severity: SeverityError, Code: ObjectNotInPrerequisite,
+		Message: "cannot run code that resets \"" + setting + "\" on this shared server connection",
+		Detail:  "The reset would restore the server's default instead of the value from the connection string.",
+		Hint: "Retry the transaction, and reconnect if it fails again. " +
+			"From now on, clients with these settings get server connections that have logged in with them."}
+}
+
+// TooManyLoginSettings takes the place of ResetNeedsOtherConnection if the pool has no room for one more set of login settings.
+func TooManyLoginSettings(setting string) *Error {
+	e := ResetNeedsOtherConnection(setting)
+	e.Hint = "Too many different connection strings in this pool need server connections of their own. " +
+		"Give the function a SET clause instead of SET and RESET, or raise pool_size."
+	return e
 }
 
 // Shutdown ends a session because the pooler stops.

@@ -1,6 +1,7 @@
 package request
 
 import (
+	"iter"
 	"slices"
 
 	"fencepost/internal/catalog"
@@ -138,6 +139,19 @@ func (r *Request) IndirectSideEffects(c *catalog.Catalog) catalog.SideEffects {
 		effects.Flags |= r.sideEffectsOfPartialBind(c).Flags & catalog.ReadsCurrval
 	}
 	return effects
+}
+
+// SideEffectsByStatement iterates over the statements that the request runs or parses, with the side effects of each.
+func (r *Request) SideEffectsByStatement(c *catalog.Catalog) iter.Seq2[*Statement, catalog.SideEffects] {
+	return func(yield func(*Statement, catalog.SideEffects) bool) {
+		for _, list := range [...][]Statement{r.Statements, r.parses} {
+			for i := range list {
+				if !yield(&list[i], r.statementSideEffects(c, &list[i])) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // sideEffectsOfPartialBind returns the side effects of a Bind whose parameters are still arriving. The Bind's names already say which

@@ -53,7 +53,7 @@ func RewriteResets(sql []byte, facts sqltext.Facts, startup Settings, simple boo
 		return ResetRewrite{}
 	case facts.StatementCount == 1 && all[0].isDiscardAll: // DISCARD ALL commits by itself, so no later error may undo the follow-up statements.
 		start := "BEGIN"
-		if startup.Role().hasOID() { // A standby refuses a SELECT if the default is SERIALIZABLE.
+		if startup.Role().HasOID() { // A standby refuses a SELECT if the default is SERIALIZABLE.
 			start = "BEGIN ISOLATION LEVEL READ COMMITTED"
 		}
 		rewrite.FollowUpStatements = slices.Concat([]string{start}, all[0].setStatements(), []string{"COMMIT"})
@@ -100,7 +100,7 @@ func parseResetStatement(lexer *sqltext.Lexer, t sqltext.Token, startup Settings
 		if value, ok := startup.Value(name); ok && a.IsReset {
 			l.startupValues = []Setting{{Name: name, Value: value}}
 			// The SELECT that sets the role lacks the command tag of the client's SET.
-			l.isReset = l.isReset || name == roleSettingName && Role(value).hasOID()
+			l.isReset = l.isReset || name == roleSettingName && Role(value).HasOID()
 		} else if l.isReset && name == "all" {
 			l.startupValues = slices.DeleteFunc(startup.List(), func(x Setting) bool { return x.Name == roleSettingName }) // RESET ALL keeps the role
 		}

@@ -40,7 +40,8 @@ func (r Role) Name() string {
 	return name
 }
 
-func (r Role) hasOID() bool {
+// HasOID reports whether the role is known by more than its name.
+func (r Role) HasOID() bool {
 	_, oid := r.nameAndOID()
 	return oid != ""
 }
@@ -69,7 +70,7 @@ func (r Role) writeSetRoleColumns(b *strings.Builder, local bool) {
 // setRoleSQL returns the statement that switches the session to the role. SET accepts only a name, so a role with an OID needs a SELECT,
 // which takes the transaction's snapshot.
 func (r Role) setRoleSQL(local bool) string {
-	if !r.hasOID() {
+	if !r.HasOID() {
 		return setStatement(Setting{Name: roleSettingName, Value: r.Name()}, local)
 	}
 	var b strings.Builder
@@ -114,7 +115,7 @@ func (s Settings) WithRoleForcingRecheck() Settings { return s.WithRole(roleOIDS
 
 // WithoutRoleOID returns s without the OID of its role. Use it for a server of another cluster, where that OID may belong to any role.
 func (s Settings) WithoutRoleOID() Settings {
-	if r := s.Role(); r.hasOID() {
+	if r := s.Role(); r.HasOID() {
 		return s.WithRole(Role(r.Name() + roleOIDSeparator))
 	}
 	return s

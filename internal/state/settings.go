@@ -55,16 +55,20 @@ func MakeSettings(list []Setting) Settings {
 }
 
 // List is what s holds, by name.
-func (s Settings) List() (list []Setting) {
+func (s Settings) List() []Setting { return slices.Collect(s.All) }
+
+// All iterates over the settings by name, without an allocation.
+func (s Settings) All(yield func(Setting) bool) {
 	if s == (Settings{}) {
-		return nil
+		return
 	}
 	for rest := s.h.Value(); rest != ""; {
 		var x Setting
 		x, rest = cutSetting(rest)
-		list = append(list, x)
+		if !yield(x) {
+			return
+		}
 	}
-	return list
 }
 
 // cutSetting returns the first setting in the text of Settings, and the text of the others.

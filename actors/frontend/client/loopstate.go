@@ -7,9 +7,11 @@ import (
 
 	"fencepost/actors/backend/prepared"
 	"fencepost/actors/frontend/shared"
+	"fencepost/internal/catalog"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/monotime"
 	"fencepost/internal/request"
+	"fencepost/internal/state"
 )
 
 // LoopState is the state that all sessions of an event loop share. It costs each session only one pointer.
@@ -27,6 +29,7 @@ type LoopState struct {
 
 	clock         *eventloop.Clock
 	userDatabases map[UserDatabase]*UserDatabase
+	loginSettings SizedCache[state.Settings, state.Settings]
 }
 
 // NewLoopState returns the state that the sessions of an event loop share. It must be called on that loop.
@@ -50,6 +53,15 @@ func (p *LoopState) InternUserDatabase(w UserDatabase) *UserDatabase {
 		return known
 	}
 	return PutBounded(&p.userDatabases, w, new(w))
+}
+
+// ResultAffectingSettings is catalog.ResultAffectingSettings with a cache.
+func (p *LoopState) ResultAffectingSettings(startup state.Settings) state.Settings {
+	if known, found := p.loginSettings.Get(startup); found {
+		return known
+	}
+	affecting := catalog.ResultAffectingSettings(startup)
+	return p.loginSettings.Put(startup, affecting, InternedBytes(startup.Key(), affecting.Key()))
 }
 
 // Now returns the loop's time, which does not advance during a turn.

@@ -34,8 +34,8 @@ type SessionState struct {
 	// StartupSettings are the settings of the client's startup packet that differ from the defaults of its pool's connections. The client's
 	// default role is added if a connection's login has resulted in another one.
 	StartupSettings state.Settings
-	// WarnedResets has the names of the StartupSettings for which the client was sent the warning pgerr.ResetInFunction.
-	WarnedResets map[string]bool
+	// LoginSettings are the StartupSettings that the client's last checkout wanted in the server connection's startup packet.
+	LoginSettings state.Settings
 	// KnownProcesses is nil until the client asks for the ID of a server process.
 	KnownProcesses *KnownProcesses
 	// LoginResponse is the response that the client got at its login. It is nil once a server connection has served the client.
@@ -65,6 +65,8 @@ type SessionState struct {
 	// InspectionFailed is set if the inspection has ended in an error, so that the client must stay on its connection. The inspection is
 	// tried again after the next request.
 	InspectionFailed bool
+	// LoginSettingsAreInvalid is set once a server login with LoginSettings has failed, or has led to another role than the client's.
+	LoginSettingsAreInvalid bool
 	// DescribesPortals is set once the client has sent a Describe of a portal.
 	DescribesPortals bool
 	// HasPreparedSQLExecute is set once the client has sent a Parse of SQL that names another prepared statement, as EXECUTE does.
@@ -77,6 +79,17 @@ const MaxPreferLastBackendLeases = 128
 
 // KeepsBackendBetweenTxns reports whether the client keeps its server connection between transactions.
 func (s *SessionState) KeepsBackendBetweenTxns() bool { return s.InSessionMode || s.Pins != 0 }
+
+// SetLoginSettings sets LoginSettings. A custom setting that the client has emptied may be recorded as reset, because the two look alike on
+// a shared connection. That record becomes an empty value, since a reset would now restore the client's startup value.
+func (s *SessionState) SetLoginSettings(login state.Settings) {
+	s.LoginSettings = login
+	for x := range login.All {
+		if present, _ := s.Settings.Find(x.Name); present.IsReset {
+			s.Settings = state.MakeSettings(append(s.Settings.List(), state.Setting{Name: x.Name}))
+		}
+	}
+}
 
 // TakePreferredBackendID returns the ID of the server connection that the client should get if that connection is idle, or 0 for no
 // preference. The client prefers its last connection for a number of leases (PreferLastBackendLeases), and each call uses up one of them.

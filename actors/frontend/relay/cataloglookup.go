@@ -172,7 +172,7 @@ func (k CatalogSnapshot) sideEffectsOfUnreadText() catalog.SideEffects {
 	const tooHarsh = catalog.ReadsCurrval | catalog.LeavesHiddenState | catalog.SetsComputedName
 	effects := k.UnionOfAllEffects()
 	effects.Flags = effects.Flags&^(tooHarsh|catalog.MayLeaveHiddenState) | catalog.RunsOpaqueCode | catalog.AdvancesSequence | catalog.MayTakeSessionLock
-	effects.ResetSettings = nil // A guess is not worth a warning.
+	effects.ResetSettings = nil // A guess is not worth an error.
 	effects.SequenceKey = UnknownSequence
 	if !k.IsTrusted {
 		effects.Flags |= catalog.CatalogUntrusted

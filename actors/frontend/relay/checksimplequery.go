@@ -45,8 +45,7 @@ func (r *ChunkForwarder) editQuery(m request.Message) *pgerr.Error {
 			return e
 		}
 	}
-	if r.mayReadStaleSequenceValue() {
-		e := pgerr.NumbersNotKept()
+	if e := r.whyBackendCannotRun(r.LastSQL.Facts); e != nil {
 		if r.RefuseQuery(m, e) || r.Server.SkipsUntilSync() {
 			return nil
 		}
@@ -58,6 +57,14 @@ func (r *ChunkForwarder) editQuery(m request.Message) *pgerr.Error {
 		r.trackDeallocates(report.DeallocatedNames)
 	}
 	return nil
+}
+
+// whyBackendCannotRun returns an error if the statement with r.SideEffects could give a wrong result on this server connection.
+func (r *ChunkForwarder) whyBackendCannotRun(facts sqltext.Facts) *pgerr.Error {
+	if r.mayReadStaleSequenceValue() {
+		return pgerr.NumbersNotKept()
+	}
+	return r.checkResetOfStartupSettings(facts)
 }
 
 // mustRefusePinning reports whether the last analysed SQL text would pin the client although the settings say pin = "refuse".
@@ -153,8 +160,8 @@ func (r *ChunkForwarder) noteFunctionCall(m request.Message) *pgerr.Error {
 		r.SideEffects = known.FastPathCallEffects(function)
 	}
 	r.addAssumedSideEffects(known, sqltext.Facts{})
-	if r.mayReadStaleSequenceValue() {
-		return pgerr.NumbersNotKept()
+	if e := r.whyBackendCannotRun(sqltext.Facts{}); e != nil {
+		return e
 	}
 	var facts sqltext.Facts
 	if !largeObjectFunctions[function] {

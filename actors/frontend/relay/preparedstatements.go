@@ -127,9 +127,12 @@ func (r *ChunkForwarder) editBind(m request.Message) *pgerr.Error {
 	if names.HasDescriptions() {
 		r.recallRowDescription(m, bind.Statement)
 	}
+	if r.SideEffects.Flags != 0 {
+		if e := r.whyBackendCannotRun(names.Facts(bind.Statement)); e != nil {
+			return r.RefuseBind(m, e)
+		}
+	}
 	switch {
-	case r.mayReadStaleSequenceValue():
-		return r.RefuseBind(m, pgerr.NumbersNotKept())
 	case len(bind.Statement) == 0:
 		return r.bindUnnamed(m, &bind)
 	case r.nameIsUncertain():

@@ -46,7 +46,6 @@ func (r *ChunkForwarder) noteStatementEffects(facts sqltext.Facts) {
 	}
 	r.mayHaveResetInFunction = r.mayHaveResetInFunction || r.Session.MayResetStartupSetting(&r.SideEffects)
 	if r.SideEffects.ResetSettings != nil {
-		r.warnOfResets()
 		r.noteResetsInFunction(facts)
 	}
 	r.noteFormatDependentPlans(facts, r.SideEffects.Flags)

@@ -86,6 +86,7 @@ type Deps struct {
 	DisabledDatabases sync.Map // databases that take no new clients
 	ClientCounts      headcount
 	RoleDDL           roleDDLClock
+	LoginSettings     LoginSettingsRegistry
 	// Readiness says which logins are sent to other members of the fleet. It holds nil if none are.
 	Readiness atomic.Pointer[readiness.RedirectDecision]
 	// PreparedBytes is the memory that the prepared statements of all clients take.

@@ -36,7 +36,7 @@ func (l *limit) headroom() int { return l.headroomOf(l.effectiveSize()) }
 
 // headroomOf returns how many slots the limit would keep free of ordinary work if it had the given number of slots.
 func (l *limit) headroomOf(places int) int {
-	isOurs := l.scope != poolScope && l.scope <= fleetScope
+	isOurs := l.scope > wholePoolScope && l.scope <= fleetScope
 	if l.poolStats.maxQuickPoolSize == 0 || l.size == NoLimit || !isOurs {
 		return 0
 	}

@@ -244,5 +244,12 @@ func (s *LaneAccount) BlockingLimitName() string {
 func (s *LaneAccount) PoolUsed() int {
 	s.ledger.mu.Lock()
 	defer s.ledger.mu.Unlock()
-	return s.account.poolLimit().used
+	return s.account.wholePoolLimit().used
+}
+
+// UsedWithOtherLoginSettings is the part of PoolUsed that belongs to the pool's other accounts.
+func (s *LaneAccount) UsedWithOtherLoginSettings() int {
+	s.ledger.mu.Lock()
+	defer s.ledger.mu.Unlock()
+	return s.account.wholePoolLimit().used - s.account.poolLimit().used
 }

@@ -13,6 +13,9 @@ type limitScope uint8
 
 const (
 	poolScope limitScope = iota
+	// wholePoolScope is pool_size for all accounts of a pool together, which differ in PoolKey.LoginSettings. It has no size while the pool
+	// has only one account.
+	wholePoolScope
 	databaseScope
 	userScope
 	serverScope
@@ -99,7 +102,7 @@ func (l *limit) hasRoomFor(s *LaneAccount) bool {
 		return true
 	}
 	if s.isQuickWaiter {
-		return l.scope == poolScope || l.hasRoomForQuick(s)
+		return l.scope <= wholePoolScope || l.hasRoomForQuick(s)
 	}
 	free := l.slotsFor(s) - l.used - l.reservedSlots
 	if slices.Contains(s.reservedAt, l) {

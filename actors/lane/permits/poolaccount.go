@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"fencepost/internal/monotime"
+	"fencepost/internal/state"
 )
 
 // PoolKey names a pool on a host.
@@ -13,6 +14,8 @@ type PoolKey struct {
 	// IsListener is set for the pool of a connection for LISTEN. Of the shared limits, it counts only under the fleet's limit and under
 	// those learned from the server.
 	IsListener bool
+	// LoginSettings are the clients' settings with which the connections log in. Accounts that differ only in them share the pool's size.
+	LoginSettings state.Settings
 }
 
 // PoolLimits are a pool's limits. 0 means no limit, except in ReservePoolSize and QuickPoolSize, where it means no additional connections.
@@ -50,9 +53,10 @@ func (v *serverLimits) account(p PoolKey, dbName string) *poolAccount {
 	a := &poolAccount{server: v, pool: p}
 	own := &limit{server: v, size: NoLimit}
 	if p.IsListener {
-		a.limits = []*limit{own, v.listeners, v.fleet}
+		a.limits = []*limit{own, {server: v, scope: wholePoolScope, size: NoLimit}, v.listeners, v.fleet}
 	} else {
-		a.limits = []*limit{own, v.limit(databaseScope, p.Database), v.limit(userScope, p.User), v.limit(serverScope, ""), v.fleet}
+		whole := v.limit(wholePoolScope, p.Database+"\x00"+p.User)
+		a.limits = []*limit{own, whole, v.limit(databaseScope, p.Database), v.limit(userScope, p.User), v.limit(serverScope, ""), v.fleet}
 	}
 	a.limits = append(a.limits, v.limit(learnedDatabaseScope, dbName), v.limit(learnedRoleScope, p.User), v.limit(learnedServerScope, ""))
 	for _, l := range a.limits {
@@ -66,6 +70,10 @@ func (a *poolAccount) close() {
 	for _, l := range a.limits {
 		l.remove(a)
 	}
+	if whole := a.wholePoolLimit(); len(whole.accounts) == 1 {
+		whole.setSize(NoLimit)
+		enforceLimits(whole)
+	}
 	v := a.server
 	delete(v.accounts, a.pool)
 	if len(v.accounts) == 0 {
@@ -74,7 +82,8 @@ func (a *poolAccount) close() {
 }
 
 func (a *poolAccount) poolLimit() *limit      { return a.limits[0] }
-func (a *poolAccount) sharedLimits() []*limit { return a.limits[1:] }
+func (a *poolAccount) wholePoolLimit() *limit { return a.limits[1] }
+func (a *poolAccount) sharedLimits() []*limit { return a.limits[2:] }
 
 // keptConns returns the number of the pool's connections that are not being closed for other lanes. It leaves out the additional
 // connections that quick_pool_size allows.
@@ -99,12 +108,16 @@ func (a *poolAccount) addAbandoned(n int) {
 
 func (a *poolAccount) configure(c PoolLimits) {
 	a.poolLimit().reserve = c.ReservePoolSize
+	a.wholePoolLimit().reserve = c.ReservePoolSize
 	a.quickPoolSize = c.QuickPoolSize
 	for _, l := range a.sharedLimits() {
 		// If the maximum has fallen, the next updateShares finds that out.
 		l.poolStats.maxQuickPoolSize = max(l.poolStats.maxQuickPoolSize, c.QuickPoolSize)
 	}
 	sizes := [...]int{poolScope: c.PoolSize, databaseScope: c.MaxDBConns, userScope: c.MaxUserConns, serverScope: c.MaxServerConns}
+	if len(a.wholePoolLimit().accounts) > 1 {
+		sizes[wholePoolScope] = c.PoolSize
+	}
 	// All sizes change before any permit is offered, because one size may rise while another falls.
 	for _, l := range a.limits {
 		if l.scope <= serverScope {

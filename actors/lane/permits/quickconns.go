@@ -18,6 +18,10 @@ func (s *LaneAccount) AcquireQuick(hasWaited bool) bool {
 		extra.isOffered = false
 		return true
 	}
+	if whole := a.wholePoolLimit(); whole.quickConns > a.quickConns && whole.quickConns >= a.quickPoolSize {
+		extra.dequeue() // The pool's other accounts have the rest of quick_pool_size.
+		return false
+	}
 	extra.request.HasWaitedLong = hasWaited
 	full := extra.fullLimit()
 	// Other pools close a connection for this request only if the pool's own connections cannot be lent to its quick clients.
@@ -51,6 +55,7 @@ func (s *LaneAccount) ReleaseQuick() {
 
 func (a *poolAccount) addQuickConns(n int) {
 	a.quickConns += n
+	a.wholePoolLimit().quickConns += n
 	for _, l := range a.sharedLimits() {
 		l.used += n
 		l.quickConns += n

@@ -109,58 +109,6 @@ func TestSetLocalAfterAResetInAFunction(t *testing.T) {
 	}
 }
 
-func TestResetOfAStartupSettingInAFunction(t *testing.T) {
-	t.Parallel()
-	const insertsAnywhere = "$$DECLARE name text = 'u'; BEGIN EXECUTE format('INSERT INTO %I DEFAULT VALUES', name); END$$"
-	l, plain, _ := newSharedConnection(t, "",
-		"CREATE TABLE u ()", "GRANT ALL ON u TO PUBLIC", "CREATE FUNCTION any_table() RETURNS void LANGUAGE plpgsql AS "+insertsAnywhere,
-		"CREATE FUNCTION zone(int) RETURNS void LANGUAGE sql AS 'RESET TimeZone'",
-		"CREATE FUNCTION tenant() RETURNS void LANGUAGE sql AS 'SET LOCAL app.tenant TO DEFAULT'",
-		"CREATE FUNCTION by_null() RETURNS text LANGUAGE sql AS $$SELECT set_config('app.tenant', NULL::text, true)$$",
-		"CREATE VIEW null_view AS SELECT set_config('TimeZone', NULL, false)", "GRANT SELECT ON null_view TO PUBLIC",
-		"CREATE FUNCTION everything() RETURNS void LANGUAGE sql AS 'RESET ALL'",
-		"CREATE FUNCTION others() RETURNS void LANGUAGE sql AS 'RESET app.other; SET app.tenant = 7'",
-		"CREATE FUNCTION fires() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM zone(1); RETURN NULL; END'",
-		"CREATE TABLE t (zone int)", "GRANT ALL ON t TO PUBLIC", "CREATE TRIGGER fires AFTER INSERT ON t EXECUTE FUNCTION fires()",
-		"CREATE FUNCTION columns() RETURNS int LANGUAGE sql AS 'SELECT t.zone FROM t'")
-	login := func() *Raw {
-		return MustLogin(t, l.Transaction(), "TimeZone", "Asia/Tokyo", "options", "-c app.tenant=7 -c search_path=public")
-	}
-	warns := func(c *Raw, want int, request ...pgproto3.FrontendMessage) {
-		t.Helper()
-		got, err := c.Exchange(1, request...)
-		Must(t, err)
-		if strings.Contains(got, "E[") || strings.Count(got, "N[") != want {
-			t.Errorf("%v: got %s, want success with %d warnings", request[0], got, want)
-		}
-	}
-	driver := MustLogin(t, l.Transaction(), "application_name", "driver", "extra_float_digits", "3", "client_encoding", "UTF8", "DateStyle", "ISO")
-	for sql, settings := range map[string]int{
-		"SELECT zone(1)": 1, "SELECT tenant()": 1, "SELECT everything()": 3, "INSERT INTO t VALUES (1)": 1,
-		"DO 'BEGIN SET search_path = other; PERFORM 1; RESET search_path; END'": 1,
-		"DO 'BEGIN IF false THEN RESET TimeZone; END IF; END'":                  1,
-		"SELECT by_null()": 1, "TABLE null_view": 1, "SELECT set_config('search_path', NULL, false)": 1,
-	} {
-		for _, request := range [][]pgproto3.FrontendMessage{{Query(sql)}, Script(Run(sql), Sync)} {
-			c := login()
-			warns(c, settings, request...)
-			warns(c, 0, request...)
-			c.Terminate()
-		}
-		warns(plain, 0, Query(sql))
-		warns(driver, 0, Query(sql))
-	}
-	c := login()
-	for _, sql := range []string{
-		"SELECT others()", "SELECT t.zone FROM t", "SELECT columns()", "DELETE FROM t", "RESET ALL", "SELECT any_table()", "DO " + insertsAnywhere,
-		"CREATE TRIGGER again AFTER DELETE ON t EXECUTE FUNCTION fires()", "CREATE FUNCTION f() RETURNS void LANGUAGE sql AS 'RESET ALL'",
-	} {
-		warns(c, 0, Query(sql))
-	}
-	warns(c, 1, Query("DO 'BEGIN RESET search_path; END'"))
-	c.Asks(t, "SHOW search_path", "public")
-}
-
 func TestOrdinaryFunctionsKeepTheirPlans(t *testing.T) {
 	t.Parallel()
 	// planned() returns the time at which its plan was made. Fencepost does not look for 'now' in an array.

@@ -1,0 +1,86 @@
+package frontend
+
+import (
+	"cmp"
+
+	"fencepost/actors/backend"
+	"fencepost/actors/frontend/client"
+	"fencepost/actors/frontend/relay"
+	"fencepost/actors/frontend/shared"
+	"fencepost/internal/catalog"
+	"fencepost/internal/eventloop"
+	"fencepost/internal/sqltext"
+	"fencepost/internal/state"
+)
+
+// chooseLoginSettings returns the startup settings with which the server connection for the stashed request must have logged in, so that a
+// reset in a function restores the client's values. It returns client.NoSettings if a shared connection will do, as it usually does.
+func (f *Frontend) chooseLoginSettings() state.Settings {
+	code := f.latestCatalog()
+	resetByDatabase := code.UnionOfAllEffects().ResetSettings
+	first := f.attempt.firstText()
+	textMayRunCode := first != nil && (first.Facts.Session != nil || first.Facts.Has(sqltext.SetsLocally))
+	hasNoReason := !f.session.InSessionMode && resetByDatabase == nil && !textMayRunCode
+	if hasNoReason && !f.Deps.LoginSettings.IsInUse() {
+		return client.NoSettings
+	}
+	settings := f.ResultAffectingSettings(f.session.StartupSettings)
+	if settings == client.NoSettings {
+		return client.NoSettings
+	}
+
+	risk := shared.NoReset
+	// A later statement of the session or transaction may call such code, and the connection cannot be changed then.
+	if f.session.InSessionMode || resetByDatabase.FirstAmong(settings) != "" {
+		risk = shared.PossibleReset
+	}
+	if risk != shared.NoReset || textMayRunCode {
+		for statement, effects := range f.stashedRequest().SideEffectsByStatement(code) {
+			risk = max(risk, relay.ResetRiskOf(statement.Facts, &effects, settings, code != catalog.NotLoaded))
+		}
+	}
+	if !f.Deps.LoginSettings.Admit(f.Route, settings, risk, f.Now()) {
+		f.checkStatementsInSessionMode()
+		return client.NoSettings
+	}
+	return settings
+}
+
+// checkStatementsInSessionMode is for a client whose connection will lack its startup settings. In session mode, the client's statements
+// are then followed like those of a pinned client in transaction mode, so that code which resets such a setting is refused.
+func (f *Frontend) checkStatementsInSessionMode() {
+	if f.Mode == shared.SessionMode {
+		f.Mode = shared.TransactionMode
+	}
+}
+
+// hasLoggedInWithNamesake reports whether b's startup packet had the name of the client's role, but that name belongs to another role by
+// now. RESET ROLE would switch to that other role. OIDs can be compared only within one cluster.
+func (f *Frontend) hasLoggedInWithNamesake(b *backend.Backend) bool {
+	asked, login := b.Login().ClientSettings.Role(), b.Session.LoginIdentity().Value()
+	isSameCluster := login.ClusterID == f.session.Identity.Value().ClusterID
+	return isSameCluster && asked.HasOID() && asked.IsOtherRoleWithSameName(login.DefaultRole)
+}
+
+// checkOutSharedInstead repeats the waiting checkout for a shared connection. It is for a client whose connection string would not give a
+// new login the same session any more, as after a rename of its role. On a direct connection, its session would go on too.
+func (f *Frontend) checkOutSharedInstead() {
+	f.session.LoginSettingsAreInvalid = true
+	f.session.LoginSettings = client.NoSettings
+	f.checkStatementsInSessionMode()
+	f.req++
+	f.attempt.Req = f.req
+	f.attempt.LoginSettings = client.NoSettings
+	f.lane.Send(f.Root, &f.attempt.Checkout)
+}
+
+// leaseLane returns the lane that owns the lease's connection.
+func (f *Frontend) leaseLane() *eventloop.ActorAddress { return cmp.Or(f.lease.otherLane, f.lane) }
+
+// latestCatalog returns what is known of the database's code before a server is chosen, even if that may be out of date.
+func (f *Frontend) latestCatalog() *catalog.Catalog {
+	if f.Route.SessionIsolation == shared.IsolateBySQLText {
+		return catalog.AssumeHarmless
+	}
+	return cmp.Or(f.Route.CatalogWatch.LatestCatalog(), catalog.NotLoaded)
+}

@@ -1,0 +1,72 @@
+package relay
+
+import (
+	"slices"
+
+	"fencepost/actors/frontend/client"
+	"fencepost/actors/frontend/shared"
+	"fencepost/internal/catalog"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/sqltext"
+	"fencepost/internal/state"
+)
+
+// Code that resets a setting of the client's connection string must run on a server connection that has logged in with that setting
+// (docs/dev/decisions/0141-log-in-with-the-clients-settings.md). The checkout usually sees to that. This file judges statements, and refuses
+// one that comes when the client already has another connection.
+
+// ResetRiskOf says whether a statement with these side effects resets one of the given startup settings. hasCatalog is false if the side
+// effects are only assumed, because the catalog has not been read yet.
+func ResetRiskOf(facts sqltext.Facts, effects *catalog.SideEffects, settings state.Settings, hasCatalog bool) shared.ResetRisk {
+	// The side effects of DDL include code that it only names. A DO block with DDL in it does run its code.
+	isDDL := effects.Flags&(catalog.RunsDDL|catalog.AltersTable) != 0
+	if isDDL && !facts.MayAffectSession(sqltext.RunsUnseenCode) {
+		return shared.NoReset
+	}
+	if effects.ResetSettings.FirstAmong(settings) != "" {
+		return shared.KnownReset
+	}
+	if effects.Flags&catalog.SetsComputedName != 0 {
+		return shared.PossibleReset
+	}
+	runsCode := hasCatalog || facts.MayAffectSession(sqltext.CallsUserCode|sqltext.RunsUnseenCode)
+	isOpaque := runsCode && effects.Flags&catalog.RunsOpaqueCode != 0
+	for x := range settings.All {
+		// Most drivers send a format such as TimeZone by themselves, and opaque code is common too. Together they are ordinary work.
+		isFormat := slices.Contains(sqltext.ParseTimeSettings, x.Name)
+		// A value that set_config() gets at run time may be NULL, which resets the setting.
+		if isOpaque && !isFormat || slices.Contains(effects.ChangedSettings, x.Name) {
+			return shared.PossibleReset
+		}
+	}
+	return shared.NoReset
+}
+
+// checkResetOfStartupSettings records the risk that the statement with r.SideEffects resets a startup setting, for the later checkouts of
+// all clients with the same settings. It returns an error if the statement is known to reset one, and this connection has logged in
+// without it.
+func (r *ChunkForwarder) checkResetOfStartupSettings(facts sqltext.Facts) *pgerr.Error {
+	const maySet = catalog.SetsNamedSettings | catalog.SetsComputedName | catalog.RunsOpaqueCode
+	isHarmless := r.SideEffects.ResetSettings == nil && r.SideEffects.Flags&maySet == 0
+	if isHarmless || r.Session.StartupSettings == client.NoSettings {
+		return nil
+	}
+	settings := r.ResultAffectingSettings(r.Session.StartupSettings)
+	if settings == client.NoSettings {
+		return nil
+	}
+	risk := ResetRiskOf(facts, &r.SideEffects, settings, r.CurrentCatalog().Catalog != catalog.NotLoaded)
+	if risk == shared.NoReset {
+		return nil
+	}
+	isAdmitted := r.Deps.LoginSettings.Admit(r.Route, settings, risk, r.Now())
+	hasLoggedInWithThem := r.Backend.Login().ClientSettings.WithoutRoleOID() == settings.WithoutRoleOID()
+	switch name := r.SideEffects.ResetSettings.FirstAmong(settings); {
+	case risk < shared.KnownReset, hasLoggedInWithThem:
+		return nil
+	case isAdmitted:
+		return pgerr.ResetNeedsOtherConnection(name)
+	default:
+		return pgerr.TooManyLoginSettings(name)
+	}
+}

@@ -1,0 +1,43 @@
+package shared
+
+import (
+	"strconv"
+	"testing"
+
+	"fencepost/actors/lane"
+	"fencepost/internal/monotime"
+	"fencepost/internal/state"
+)
+
+func TestPlacesForLoginSettings(t *testing.T) {
+	var registry LoginSettingsRegistry
+	route, now := &Route{Spec: &lane.PoolSpec{Size: 8}}, monotime.Time(1)
+	admits := func(tenant int, risk ResetRisk, want bool) {
+		t.Helper()
+		settings := state.MakeSettings([]state.Setting{{Name: "search_path", Value: strconv.Itoa(tenant)}})
+		if got := registry.Admit(route, settings, risk, now); got != want {
+			t.Errorf("tenant %d with risk %d: admitted %v, want %v", tenant, risk, got, want)
+		}
+	}
+	admits(1, NoReset, false)
+	admits(1, KnownReset, true)
+	admits(2, PossibleReset, true)
+	admits(3, PossibleReset, true)
+	admits(2, NoReset, true)
+
+	// One guess too many ends all guesses.
+	admits(4, PossibleReset, false)
+	admits(2, PossibleReset, false)
+	admits(1, NoReset, true)
+
+	for tenant := 2; tenant <= 4; tenant++ {
+		admits(tenant, KnownReset, true)
+	}
+	admits(5, KnownReset, false)
+	now = now.Add(unusedSetAge)
+	admits(1, NoReset, true)
+	admits(5, KnownReset, true)
+	admits(1, NoReset, true)
+
+	admits(6, PossibleReset, false)
+}
