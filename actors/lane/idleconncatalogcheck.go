@@ -46,8 +46,7 @@ func (e *entry) readCatalogAfterUse() {
 	if !mayConnect || !w.IsFetchDueFor(l.now(), need) || w.LastFetchFailed() {
 		return
 	}
-	met, _ := w.CatalogFor(need)
-	mayHaveRunNewCode := met == nil && need.Since != 0 && e.b.Session.LastClient() != 0
+	mayHaveRunNewCode := w.CatalogFor(need) == nil && need.Since != 0 && e.b.Session.LastClient() != 0
 	if mayHaveRunNewCode || w.SawDDLDuringLastFetch() {
 		l.deps.ReadCatalog(CatalogReadRequest{Watch: w, Backend: e.b, Spec: l.spec, Lane: l.self, Loop: l.loop})
 	}

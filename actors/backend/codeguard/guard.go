@@ -92,6 +92,7 @@ func (g *Guard) Start(rows [][][]byte, pid uint32, majorVersion int) {
 	if majorVersion < 15 {
 		g.flushInterval = flushIntervalBefore15
 	}
+	g.flushedAt = g.Clock.Now() // A process flushes its counts at the end of its login.
 	g.checksum = rows[1][0]
 	g.last, _ = parseCounts(rows[2])
 	g.assumeNewCode() // A process hears of no change from before its login.
@@ -109,6 +110,17 @@ func (g *Guard) IsDecided() bool { return !g.needsChecksum }
 
 // InvalidatePrepared must be called if the server may have dropped its prepared statements.
 func (g *Guard) InvalidatePrepared() { g.isPrepared = [statementCount]bool{} }
+
+// TakePreparedNames returns the names of the guard's prepared statements, for a caller that closes them.
+func (g *Guard) TakePreparedNames() (names []string) {
+	for id, isPrepared := range g.isPrepared {
+		if isPrepared {
+			names = append(names, statements[id].name)
+		}
+	}
+	g.InvalidatePrepared()
+	return names
+}
 
 // Options say what one run of the guard must take into account.
 type Options struct {

@@ -35,8 +35,6 @@ func startProcess(t *testing.T) *process {
 	if !p.guard.Works() || p.guard.CatalogNeededSince() != p.now {
 		t.Fatal("a new connection must need a catalog from after its login")
 	}
-	p.counts = counts{}
-	p.run()
 	return p
 }
 

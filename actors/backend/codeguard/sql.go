@@ -97,13 +97,17 @@ func QuietRows(sql string, pid uint32, checksums *int) (rows [][][]byte, isGuard
 }
 
 // statement has the messages for one of the guard's prepared statements.
-type statement struct{ prepare, run []byte }
+type statement struct {
+	name         string
+	prepare, run []byte
+}
 
 func newStatement(name, sql string) statement {
 	name = state.InternalStatementPrefix + name
 	// It is not always known whether the server has the statement, and a Close succeeds either way.
 	closing := &pgproto3.Close{ObjectType: wire.ObjectStatement, Name: name}
 	return statement{
+		name:    name,
 		prepare: wire.AppendMessages(nil, closing, &pgproto3.Parse{Name: name, Query: sql}),
 		run:     wire.AppendMessages(nil, &pgproto3.Bind{PreparedStatement: name}, &pgproto3.Execute{}),
 	}

@@ -24,3 +24,9 @@ func (n *Names) CloseOtherClients(out []byte, c *Cache) []byte {
 	}
 	return out
 }
+
+// CloseInternal appends a Close for one of Fencepost's own statements, which the cache does not track.
+func (c *Cache) CloseInternal(out []byte, name string) []byte {
+	c.sent(addedClose, op{})
+	return appendClose(out, name)
+}

@@ -55,7 +55,7 @@ type State struct {
 	// lastClient has left lastClientLeftovers, and the clients before it have left earlierClientLeftovers.
 	lastClient                                  uint64
 	lastClientLeftovers, earlierClientLeftovers Leftovers
-	hadSeveralClients bool
+	hadSeveralClients                           bool
 	// listens is set if the session may listen to channels. The next cleanup stops the listening.
 	listens bool
 	// needsReset is set if the session has more state than this struct describes. The next cleanup resets the session.

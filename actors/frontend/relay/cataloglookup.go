@@ -7,7 +7,6 @@ import (
 	"fencepost/actors/frontend/shared"
 	"fencepost/internal/catalog"
 	"fencepost/internal/catalog/catalogcache"
-	"fencepost/internal/monotime"
 	"fencepost/internal/sqltext"
 )
 
@@ -31,7 +30,7 @@ func (l *Lease) CurrentCatalog() CatalogSnapshot {
 		return CatalogSnapshot{Catalog: catalog.AssumeHarmless, IsTrusted: true}
 	}
 	catalogWatch := l.CatalogWatch()
-	current, completeUntil := l.currentCatalogIn(catalogWatch)
+	current := l.currentCatalogIn(catalogWatch)
 	if current == nil {
 		return CatalogSnapshot{Catalog: cmp.Or(catalogWatch.LatestCatalog(), catalog.NotLoaded), IsOutdated: true}
 	}
@@ -40,24 +39,18 @@ func (l *Lease) CurrentCatalog() CatalogSnapshot {
 	seesOwnDDL := l.DDL.certainty == certainDDL
 	isTrusted := !seesOwnDDL && l.Route.SessionIsolation != shared.IsolateAlways
 	if isTrusted {
-		l.guard.noteTrustedCatalog(completeUntil)
+		l.guard.noteTrustedCatalog(current)
 	}
 	return CatalogSnapshot{Catalog: current, IsTrusted: isTrusted, IsOutdated: seesOwnDDL}
 }
 
-// currentCatalogIn returns the latest catalog, or nil if it may lack code that the connection can run. A catalog expires by age only where
-// DDL may bypass Fencepost and no guard would show that.
-func (l *Lease) currentCatalogIn(w *catalogcache.Watch) (_ *catalog.Catalog, completeUntil monotime.Time) {
-	expires := !l.usesGuard() && l.Route.SessionIsolation != shared.IsolateByCatalog
-	if expires && w.CurrentCatalog(l.Now()) == nil {
-		return nil, 0
+// currentCatalogIn returns the latest catalog, or nil if DDL has invalidated it. A catalog expires by age only where DDL may bypass
+// Fencepost and no guard would show that.
+func (l *Lease) currentCatalogIn(w *catalogcache.Watch) *catalog.Catalog {
+	if l.usesGuard() || l.Route.SessionIsolation == shared.IsolateByCatalog {
+		return w.CatalogFor(catalogcache.Need{})
 	}
-	return w.CatalogFor(l.Backend.CatalogNeed())
-}
-
-// LooksUpSideEffects reports whether the side effects of the client's statements are looked up in the database's catalog.
-func (l *Lease) LooksUpSideEffects() bool {
-	return l.Mode != shared.SessionMode && l.Route.SessionIsolation != shared.IsolateBySQLText
+	return w.CurrentCatalog(l.Now())
 }
 
 // LookUpSideEffects sets r.SideEffects for text, which must be the SQL that r has analysed last. hasTypes is true if the text belongs to a

@@ -4,7 +4,7 @@ import (
 	"fencepost/actors/backend/codeguard"
 	"fencepost/actors/backend/serversession"
 	"fencepost/actors/frontend/shared"
-	"fencepost/internal/monotime"
+	"fencepost/internal/catalog"
 	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
@@ -22,9 +22,8 @@ type guardedTransaction struct {
 	hasRunCode bool
 	// followsAll is set while a run of the guard has been sent behind all of the client's messages.
 	followsAll bool
-	// hasTrustedCatalog is set once a lookup has trusted the catalog. All such catalogs were complete until completeUntil.
-	hasTrustedCatalog bool
-	completeUntil     monotime.Time
+	// trusted is the first catalog that a lookup has trusted, or nil.
+	trusted catalog.InstanceID
 }
 
 // requestEnding tracks the state in which the client's unanswered messages will leave the server.
@@ -41,11 +40,10 @@ func (l *Lease) usesGuard() bool {
 	return l.Route.SessionIsolation == shared.IsolateAuto && l.Backend.Guard.Works()
 }
 
-func (g *guardedTransaction) noteTrustedCatalog(completeUntil monotime.Time) {
-	if !g.hasTrustedCatalog || completeUntil < g.completeUntil {
-		g.completeUntil = completeUntil
+func (g *guardedTransaction) noteTrustedCatalog(c *catalog.Catalog) {
+	if g.trusted == nil {
+		g.trusted = c.InstanceID()
 	}
-	g.hasTrustedCatalog = true
 }
 
 // noteStatementForGuard is called for the statement of each Query, Bind and FunctionCall that is being sent.
@@ -103,9 +101,22 @@ func (l *Lease) appendGuard(out []byte) []byte {
 	})
 }
 
+// reliesOnGuard reports whether the transaction has run statements whose side effects were taken from the catalog, although DDL may bypass
+// Fencepost.
+func (l *Lease) reliesOnGuard() bool {
+	return l.guard.hasRunCode && l.guard.trusted != nil && l.Route.SessionIsolation == shared.IsolateAuto
+}
+
+// mayHaveRunNewCode reports whether the guard's answers so far show that the trusted catalog may lack code that the connection has run.
+func (l *Lease) mayHaveRunNewCode() bool {
+	need := l.Backend.CatalogNeed()
+	return need.Since != 0 && l.CatalogWatch().CatalogFor(need).InstanceID() != l.guard.trusted
+}
+
 func (l *Lease) lacksGuardVerdict() bool {
-	isNeeded := l.guard.hasRunCode && l.guard.hasTrustedCatalog && l.usesGuard()
-	return isNeeded && (!l.guard.followsAll || !l.Backend.Guard.IsDecided())
+	guard := &l.Backend.Guard
+	isOpen := !l.guard.followsAll || !guard.IsDecided()
+	return isOpen && l.reliesOnGuard() && guard.Works()
 }
 
 // SendGuardIfDue is called when a transaction is over. It sends the guard if its verdict is still missing, and reports whether the session
@@ -122,12 +133,11 @@ func (l *Lease) SendGuardIfDue() (mustWait bool) {
 // ApplyGuardVerdict is called after SendGuardIfDue has returned false. If the transaction may have run code that the catalog lacked, it
 // makes an inspection due.
 func (l *Lease) ApplyGuardVerdict() {
-	guard := &l.Backend.Guard
-	if l.guard.hasRunCode && l.guard.hasTrustedCatalog && l.Route.SessionIsolation == shared.IsolateAuto {
-		if l.guard.completeUntil < guard.CatalogNeededSince() {
+	if l.reliesOnGuard() {
+		if l.mayHaveRunNewCode() {
 			l.noteUnverifiedStatement(&sqltext.SessionReport{UserFunctions: l.calledFunctions})
 		}
-		if !guard.Works() {
+		if !l.Backend.Guard.Works() {
 			l.Leftovers.Leftovers |= l.Backend.Session.LeftoversOfUnknownCode()
 		}
 	}

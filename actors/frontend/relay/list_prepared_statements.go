@@ -23,5 +23,8 @@ func (r *ChunkForwarder) hideOtherClientsStatements() *pgerr.Error {
 	}
 	r.BeginEdit()
 	r.EditedOutput = names.CloseOtherClients(r.EditedOutput, r.Backend.Statements())
+	for _, name := range r.Backend.Guard.TakePreparedNames() { // A direct connection would not show these either.
+		r.EditedOutput = r.Backend.Statements().CloseInternal(r.EditedOutput, name)
+	}
 	return nil
 }

@@ -26,14 +26,14 @@ type hostCheck struct {
 }
 
 // CatalogFor returns the latest catalog if it meets the need, however old it is, unless DDL has invalidated it. Otherwise it returns nil.
-// completeUntil is a time up to which the catalog has all the code of that host.
-func (w *Watch) CatalogFor(need Need) (_ *catalog.Catalog, completeUntil monotime.Time) {
+func (w *Watch) CatalogFor(need Need) *catalog.Catalog {
 	v := w.loadState()
 	if v.validUntil == 0 {
-		return nil, 0
+		return nil
 	}
+	var completeUntil monotime.Time
 	for _, check := range v.checks {
-		if check.host == need.Host {
+		if need.Since != 0 && check.host == need.Host {
 			completeUntil = check.began
 		}
 	}
@@ -41,9 +41,9 @@ func (w *Watch) CatalogFor(need Need) (_ *catalog.Catalog, completeUntil monotim
 		completeUntil = completeUntil.Add(w.timeUnchanged(v))
 	}
 	if completeUntil < need.Since {
-		return nil, 0
+		return nil
 	}
-	return v.latest, completeUntil
+	return v.latest
 }
 
 // IsFetchDueFor is like IsFetchDue, but is also true if the latest catalog does not meet the need.
@@ -54,10 +54,7 @@ func (w *Watch) IsFetchDueFor(now monotime.Time, need Need) bool {
 // isCheckDue reports whether the catalog should be compared with the server for the sake of a need. Another session's temporary tables can
 // renew the need all the time. So a check waits until the inspections that it would avoid have cost the server about as much.
 func (w *Watch) isCheckDue(now monotime.Time, need Need) bool {
-	if w == nil {
-		return false
-	}
-	if met, _ := w.CatalogFor(need); met != nil {
+	if w == nil || w.CatalogFor(need) != nil {
 		return false
 	}
 	v := w.loadState()

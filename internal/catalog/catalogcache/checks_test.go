@@ -11,10 +11,7 @@ func needOf(host string, seconds float64) Need {
 	return Need{Host: host, Since: monotime.FromTime(at(seconds))}
 }
 
-func meets(w *Watch, need Need) bool {
-	c, _ := w.CatalogFor(need)
-	return c != nil
-}
+func meets(w *Watch, need Need) bool { return w.CatalogFor(need) != nil }
 
 func TestOnlyACheckOnItsOwnServerMeetsANeed(t *testing.T) {
 	const otherHost = "db2:5432"
