@@ -10,6 +10,12 @@ import (
 // IsNoReader is a condition on pg_stat_activity. It leaves out the short connections on which Fencepost reads a catalog.
 const IsNoReader = "application_name <> '" + catalogs.ApplicationName + "'"
 
+// GuardRanAfter returns a condition on pg_stat_activity. It finds the connections on which a client's transaction has ended after the given
+// timestamp, because the guard that follows a transaction is then the connection's last query. The guard's run at a login does not count.
+func GuardRanAfter(timestamp string) string {
+	return "query LIKE 'SELECT /* fencepost: guard */%' AND query_start > '" + timestamp + "'"
+}
+
 // CatalogIs reports whether the catalog of the lab's database on the primary has that state in SHOW CATALOG.
 func (l *Lab) CatalogIs(state string) bool { return l.CatalogOnServerIs("primary", state) }
 

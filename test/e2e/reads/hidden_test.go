@@ -60,7 +60,7 @@ func (g *readers) held(t *testing.T, c *Raw, request func(sql string) []pgproto3
 	stayed := func() int {
 		return g.stayed("no_connection") + g.stayed("no_standby") + g.stayed("no_catalog") + g.stayed("catalog_due")
 	}
-	before := stayed()
+	before, sent := stayed(), g.Value("SELECT now()::text")
 	Must(t, c.Send(request(sql)...))
 	Await(t, "the standby has answered", func() bool {
 		if stayed() > before { // on a busy machine the primary may serve it
@@ -69,7 +69,8 @@ func (g *readers) held(t *testing.T, c *Raw, request func(sql string) []pgproto3
 			before = stayed()
 			Must(t, c.Send(request(sql)...))
 		}
-		return g.Nodes[1].QueryRow(t.Context(), "SELECT pid FROM pg_stat_activity WHERE state LIKE 'idle%' AND query = $$"+sql+"$$", &pid) == nil
+		hasAnswered := "state LIKE 'idle%' AND (query = $$" + sql + "$$ OR " + GuardRanAfter(sent) + ")"
+		return g.Nodes[1].QueryRow(t.Context(), "SELECT pid FROM pg_stat_activity WHERE "+hasAnswered, &pid) == nil
 	})
 	return pid
 }

@@ -373,7 +373,9 @@ func readsGivenUp(t *testing.T, g *readers, standby *pgcluster.Node) {
 	Must(t, c.Expect("1 2 "+g.row(atPrimary)+" C[SELECT 1] Z[I]"))
 	Same(t, "conflicts", g.stayed("conflict"), 1)
 
-	// The catalog has not seen the change.
+	// The catalog has not seen the change, and no guard makes Fencepost read it.
+	g.Set(`session_isolation = "catalog"`)
+	defer g.Set(`session_isolation = "auto"`)
 	g.SQL("CREATE TABLE turning AS SELECT 7 AS n", "GRANT ALL ON turning TO PUBLIC",
 		"CREATE FUNCTION turned() RETURNS int STABLE LANGUAGE plpgsql AS 'BEGIN RETURN (TABLE turning); END'")
 	c.Does(t, "CREATE TABLE outdating ()")

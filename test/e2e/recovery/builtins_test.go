@@ -167,6 +167,7 @@ func TestLostBuiltinsWithoutPrimary(t *testing.T) {
 func TestLostBuiltinsFailSoonWithoutFailover(t *testing.T) {
 	t.Parallel()
 	g := NewGroup(t, Front{})
+	g.Set(`session_isolation = "text"`) // A copy of the catalog would make the check needless.
 	g.Set("failover_enabled = false")
 	g.Set(`failover_max_reconnect = "1h"`)
 	c := MustLogin(t, g.Session())

@@ -102,8 +102,9 @@ func TestReadThatCrashedAStandbySparesThePrimary(t *testing.T) {
 	})
 	c.Does(t, "ROLLBACK")
 	Await(t, "the standby serves reads", func() bool {
+		sent := g.Value("SELECT now()::text")
 		c.Asks(t, "SELECT count(*) FROM t", "1")
-		return g.Holds(standby, "EXISTS (SELECT FROM pg_stat_activity WHERE query = 'SELECT count(*) FROM t')")
+		return g.Holds(standby, "EXISTS (SELECT FROM pg_stat_activity WHERE "+GuardRanAfter(sent)+")")
 	})
 	Must(t, c.Send(Query(endlessRead)))
 	continued := killEndlessRead(t, g, standby)

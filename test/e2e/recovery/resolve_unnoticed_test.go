@@ -158,7 +158,7 @@ func TestResolveWriteBeforeTerminate(t *testing.T) {
 func TestResolveAddsNothingToReads(t *testing.T) {
 	resolveVersions(t, func(t *testing.T, version string) {
 		l := newResolveLab(t, version)
-		l.Set("default_pool_size = 1")
+		l.Set("default_pool_size = 1", `session_isolation = "catalog"`) // The guard would add messages of its own.
 		for i, at := range []Place{l.Transaction(), l.Session()} {
 			mark := fmt.Sprintf("<%d>", i)
 			c := MustLogin(t, at)
