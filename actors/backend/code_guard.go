@@ -52,6 +52,8 @@ func (b *Backend) receiveInTrailer(one conversation.Answers) (taken int) {
 	switch {
 	case concernsSession:
 		return b.deliver(one, b.countPassingAnswers(one, shutdownErrorRule))
+	case a.IsUnfinished && len(a.Bytes) <= conversation.MaxBufferedMessageBytes: // The guard reads only whole rows.
+		return 0
 	case a.IsUnfinished:
 		b.endGarbled(fmt.Errorf("%w: a very long answer to the guard", errDesync))
 		return 0
