@@ -14,7 +14,7 @@ import (
 var pure = []string{
 	"internal/wire", "internal/role", "internal/ownsql", "internal/sqltext", "internal/querystats", "internal/state", "internal/replay", "internal/catalog", "internal/auth/hba",
 	"internal/request", "internal/commitoutcome", "internal/safetext", "internal/cacheline", "internal/fairshare",
-	"internal/conversation", "actors/backend/cleanup", "actors/backend/prepared", "actors/backend/receipt", "actors/backend/cancellease", "actors/backend/serversession",
+	"internal/conversation", "actors/backend/cleanup", "actors/backend/prepared", "actors/backend/receipt", "actors/backend/cancellease", "actors/backend/serversession", "actors/backend/codeguard",
 	"actors/lane/pool", "actors/lane/grant", "actors/lane/placement", "actors/lane/priority",
 	"actors/shard/shardstate", "actors/shard/promotionhold", "actors/shard/walhistory/synccommit", "actors/shard/election", "actors/shard/health", "actors/shard/walhistory", "actors/shard/lostcommits",
 	"actors/barrier/catchup", "actors/barrier/commitvisibility", "actors/channels/registry", "actors/frontend/phase", "actors/frontend/endpolicy", "cluster/evidence", "cluster/readiness",
@@ -36,7 +36,7 @@ var order = [][]string{
 	{"internal/auth"},
 	{"internal/auth/tokens", "internal/sideconn", "internal/supervision"},
 
-	{"actors/backend/cancellease", "actors/backend/receipt", "actors/backend/reportedpid", "actors/backend/serversession", "cluster/readiness", "cluster/evidence"},
+	{"actors/backend/cancellease", "actors/backend/codeguard", "actors/backend/receipt", "actors/backend/reportedpid", "actors/backend/serversession", "cluster/readiness", "cluster/evidence"},
 	{"actors/backend/prepared", "actors/backend/cleanup", "cluster/membership", "cluster/fleetorders", "cluster/connquota", "cluster/configdrift"},
 	{"actors/monitor", "actors/backend", "cluster"},
 	{"actors/shard/lostcommits"},

@@ -251,6 +251,18 @@ func TestColdCachesCauseNoSessionCheck(t *testing.T) {
 	}
 }
 
+func TestReloadStartsTheGuard(t *testing.T) {
+	t.Parallel()
+	l := startGuardLab(t, "", `session_isolation = "catalog"`)
+	l.trustsCatalog()
+	l.Set(`session_isolation = "auto"`)
+	l.migrate("CREATE VIEW migrated AS SELECT 1")
+	l.SQL(newCodeKinds[0].ddl)
+	l.owner.Does(t, insertRow)
+	l.other.Asks(t, ShowTenant, ".")
+	l.owner.Asks(t, ShowTenant, "acme.")
+}
+
 func TestIsolationByCatalogSendsNoGuard(t *testing.T) {
 	t.Parallel()
 	const lastQuery = "state = 'idle' AND query LIKE '%fencepost: guard%'"
