@@ -145,23 +145,6 @@ func TestOnlyTheDocumentedResultIsAccepted(t *testing.T) {
 				"55000 for a statement that was in time": func(_ *testing.T, rec *record) { rec.seen[5][1] = rec.seen[4][0] },
 			},
 		},
-		"DDL past Fencepost": {
-			missedCode,
-			Script{Pool: 1, Code: true, Setup: replacedFunction.setup, Logins: twoClients, Steps: []Step{
-				queries(0, callReplaced.sql), // Fencepost has read the catalog by now
-				past(replacedFunction.changes[0][0]),
-				queries(0, callReplaced.sql),
-				queries(1, readTuned.sql),
-				queries(0, readTuned.sql),
-			}},
-			map[string]forgery{
-				"a setting that reaches another client": forgeLine(3, serverMemory, tunedMemory),
-				"the same loss after DDL through Fencepost": func(_ *testing.T, rec *record) {
-					rec.Steps = slices.Clone(rec.Steps)
-					rec.Steps[1].Client = 1
-				},
-			},
-		},
 		"process number": {
 			processNumber,
 			Script{Pool: 2, Logins: twoClients, Steps: []Step{
@@ -200,8 +183,6 @@ func TestOnlyTheDocumentedResultIsAccepted(t *testing.T) {
 		},
 	}
 	r := start(t, *version, false)
-	// A periodic read of the catalog could find the DDL that one case needs Fencepost to miss.
-	try.Must(t, r.set(t.Context(), "catalog_interval", "1h"))
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) { c.check(t, r) })
 	}

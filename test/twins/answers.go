@@ -32,7 +32,6 @@ var answerRules = []struct {
 	{nullForEmpty, (*replay).isNullForEmpty},
 	{respelledList, (*replay).isRespelledList},
 	{serverValueAfterReset, (*replay).isServerValueAfterReset},
-	{missedCode, (*replay).isLostByMissedCode},
 	{processNumber, (*replay).isOwnServerProcess},
 	{sharedStatements, (*replay).isListOfSharedStatements},
 	{recreatedType, (*replay).isErrorForRecreatedType},
@@ -96,34 +95,6 @@ func resetsSearchPath(sql string) bool {
 func (r *replay) isServerValueAfterReset(d *Difference, in circumstances) bool {
 	functionHasReset := in.sql == callReset.sql || slices.Contains(in.transaction, callReset.sql)
 	return functionHasReset && d.isOnly(strconv.Quote(serverWorkMem), strconv.Quote(loginWorkMem))
-}
-
-// isLostByMissedCode accepts that a client has lost what a function set for it in an earlier transaction, if the function was
-// replaced without Fencepost seeing the DDL. It never accepts that another client gets the value.
-func (r *replay) isLostByMissedCode(d *Difference, in circumstances) bool {
-	if in.sql != readTuned.sql || !d.isOnly(strconv.Quote(serverMemory), strconv.Quote(tunedMemory)) {
-		return false
-	}
-	replacedUnseen := false
-	calls := 0
-	for _, ran := range r.history {
-		if !ran.before(d.at) {
-			break
-		}
-		// Fencepost cannot read the text that migrate() executes.
-		if ran.client == outside || strings.Contains(ran.sql, "public.migrate(") {
-			replacedUnseen = true
-		}
-		if replacedUnseen && ran.client == r.Steps[d.at.step].Client && ran.sql == callReplaced.sql {
-			calls++
-		}
-	}
-	for _, sql := range in.transaction {
-		if sql == callReplaced.sql {
-			calls--
-		}
-	}
-	return calls > 0
 }
 
 // isOwnServerProcess accepts any process number that stays the same within a transaction, and that no open transaction of

@@ -2,6 +2,7 @@ package twins
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -14,8 +15,8 @@ import (
 // withoutCatalog is the switch with which Fencepost never knows the catalog.
 const withoutCatalog = "max_catalog_bytes=1"
 
-// setUpThrough makes a script's objects. Fencepost may miss code for an interval if its DDL goes another way, and keeps reads of tables
-// that it has missed on the primary. So for such scripts the DDL passes Fencepost, and the script begins when the catalog has it.
+// setUpThrough makes a script's objects. Fencepost checks every session while its catalog lacks code, which would hide the guard's faults,
+// and it keeps reads of unknown tables on the primary. So for such scripts the DDL passes Fencepost, and they begin when the catalog has it.
 func (r *Rig) setUpThrough(ctx context.Context, s Script) (err error) {
 	defer try.Catch(&err)
 	if !s.Code && !r.standby {
@@ -39,4 +40,33 @@ func (r *Rig) awaitCatalog(ctx context.Context, poolSize int) error {
 		rows, err := r.console.Run(ctx, "SHOW CATALOG")
 		return slices.ContainsFunc(rows, isKnown), err
 	})
+}
+
+// Fencepost compares its catalog only when the session checks have cost as much, and the metrics are too slow to read after each check.
+const (
+	checksPerLook = 12
+	maxLooks      = 6
+)
+
+// awaitTrust runs a harmless statement until it gets a session check on no connection of the pool. It gives up after maxLooks, because code
+// such as an implicit cast can make every statement suspect. It does nothing if the arm has no guard to test, or if the crowd could not
+// visit every connection to the primary.
+func (r *recorder) awaitTrust(ctx context.Context) (err error) {
+	defer try.Catch(&err)
+	hasGuard := !r.process.WithoutCatalog && r.inForce["session_isolation"] == "auto"
+	held, _ := holders(r.clients, outside)
+	isPoolFree := held == 0 && !r.isCongested
+	if !hasGuard || !isPoolFree || r.standby {
+		return nil
+	}
+	visit := func() error { return errors.Join(r.crowd(r.Pool, r.Pool, "SELECT 1"), r.rest(ctx)) }
+	for range maxLooks {
+		if try.Get(r.growth(ctx, "fencepost_pool_session_inspections_total", visit)) == 0 {
+			break
+		}
+		for range checksPerLook / r.Pool {
+			try.To(r.crowd(r.Pool, r.Pool, "SELECT 1"))
+		}
+	}
+	return nil
 }

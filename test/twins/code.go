@@ -1,7 +1,6 @@
 package twins
 
-// Subjects whose code touches the session without the client's text showing it. Fencepost may miss such code for an interval if its DDL
-// goes another way, so it is told of their setup, and their changes pass it as they are.
+// Subjects whose code touches the session without the client's text showing it.
 
 // touches is a statement that may change settings behind its text.
 func touches(sql string, values ...[]string) statement {

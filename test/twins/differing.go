@@ -2,7 +2,7 @@ package twins
 
 // The subjects of this file bring about differences that docs/drivers.md lists. A script has only one of them and no other
 // subject, because the statements of other subjects could store a value that differs.
-var differingSubjects = []*subject{&undeclaredSetting, &listSpelling, &resetInFunction, &replacedFunction, &serverProcess}
+var differingSubjects = []*subject{&undeclaredSetting, &listSpelling, &resetInFunction, &serverProcess}
 
 // inTurn returns a move in which one client runs some statements, one step for each.
 func inTurn(weight int, statements ...statement) move {
@@ -67,31 +67,6 @@ var resetInFunction = subject{
 	statements: []statement{callReset, readWorkMem},
 	settings:   []setting{{"work_mem", []string{"'1MB'", "'7MB'"}}},
 	moves:      []move{inTurn(6, callReset, readWorkMem), inOneBatch(4, callReset, readWorkMem)},
-}
-
-// The values of maintenance_work_mem that the replaced function sets, and on the server.
-const (
-	tunedMemory  = "3MB"
-	serverMemory = "64MB"
-)
-
-var (
-	callReplaced = touches(`SELECT common.tune()`)
-	readTuned    = shows(`SELECT current_setting('maintenance_work_mem')`)
-)
-
-func tuneFunction(body string) string {
-	return `CREATE OR REPLACE FUNCTION common.tune() RETURNS int LANGUAGE plpgsql AS $f$BEGIN ` + body + `; RETURN 1; END$f$`
-}
-
-// replacedFunction has a harmless function, and DDL that makes it change a setting. That DDL may go past Fencepost.
-var replacedFunction = subject{
-	code:       true,
-	hidesDDL:   true,
-	setup:      []string{tuneFunction(`NULL`)},
-	statements: []statement{callReplaced, readTuned},
-	changes:    [][]string{{tuneFunction(`SET maintenance_work_mem = '` + tunedMemory + `'`)}},
-	moves:      []move{inTurn(12, callReplaced, readTuned), inTurn(6, readTuned)},
 }
 
 var (

@@ -4,6 +4,7 @@
 //	script.go     what a script is, and how it is printed
 //	subjects.go   what scripts are about: objects, statements on them, and DDL that changes what these mean
 //	code.go       subjects with triggers, policies, defaults, sequences and functions that touch the session
+//	new_code.go   subjects whose harmless statements get such code, by DDL in a session that goes past Fencepost
 //	numbers.go    currval() and lastval() in a later statement than nextval()
 //	roles.go      roles that are renamed, replaced and revoked
 //	pins.go       pins that DISCARD ALL ends, and temp_buffers

@@ -14,6 +14,8 @@ func Generate(seed uint64) Script {
 		g.subjects = []*subject{pick(g, differingSubjects)}
 	} else if seed%seedsPerRoleScript == 0 {
 		g.subjects = []*subject{&roleDDL}
+	} else if g.oneIn(3) {
+		g.subjects = []*subject{pick(g, newCodeSubjects)}
 	} else if g.oneIn(8) {
 		g.subjects = []*subject{pick(g, []*subject{&pinning, &executions})}
 	}
@@ -84,7 +86,7 @@ func (g *generator) adopt(s *subject) {
 		g.script.Fresh = true
 		g.script.NewServerConnections = true
 	}
-	if s.code && !s.hidesDDL {
+	if s.showsDDL {
 		g.showsAllDDL = true
 	}
 }
@@ -497,7 +499,7 @@ func (g *generator) migrate(c *guess) {
 		}
 	}
 	if !c.inBlock && g.oneIn(2) && !g.showsAllDDL {
-		g.script.Steps = append(g.script.Steps, Step{Client: outside, Messages: []Message{{Kind: query, SQL: strings.Join(texts, "; "), Effect: alters}}})
+		g.migrateOutside(texts)
 	} else {
 		c.altered = c.inBlock
 		g.command(c, alters, texts...)

@@ -158,7 +158,8 @@ func (g *generator) pad() {
 				continue
 			}
 			bytes := g.length()
-			needsAnalysis := m.Effect&sets != 0 || m.Kind == query && m.Name != "" // The second is a DEALLOCATE.
+			deallocates := m.Kind == query && m.Name != ""
+			needsAnalysis := m.Effect&sets != 0 || deallocates || strings.Contains(m.SQL, readPrepared.sql)
 			if !needsAnalysis || bytes <= analysedBytes-kiB {
 				step.Messages[i].Padding, step.Messages[i].PadsFront = bytes, g.oneIn(2)
 			}

@@ -11,7 +11,7 @@ import (
 type Script struct {
 	Pool   int      // server connections, 1 to maxPool
 	Fresh  bool     // each direct client logs in and leaves; otherwise it takes a connection behind DISCARD ALL, which is cheaper
-	Code   bool     // its objects touch the session: Fencepost hears of all DDL
+	Code   bool     // its objects touch the session, and Fencepost knows them when the steps begin
 	Setup  []string // makes the objects, in the empty schemas own and common
 	Logins []int    // of each client, an index of startups
 	Steps  []Step
@@ -40,6 +40,8 @@ type Step struct {
 	// Unreplayed is for a commit of the client outside. The standby replays it only after the next step, if that step
 	// reads the table.
 	Unreplayed bool
+	// Surprising is for DDL of the client outside. It waits until Fencepost trusts its catalog, so that only the guard can notice the DDL.
+	Surprising bool
 }
 
 // outside is the client that always goes straight to the server, as migrations do.
@@ -167,6 +169,9 @@ func (s Step) String() string {
 	}
 	if s.Unreplayed {
 		who += ", while the standby's replay is paused"
+	}
+	if s.Surprising {
+		who += ", when the catalog is trusted"
 	}
 	return who + ": " + strings.Join(parts, "; ")
 }

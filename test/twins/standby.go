@@ -22,6 +22,8 @@ func GenerateReads(seed uint64) Script {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 1)), subjects: subjects}
 	if g.oneIn(3) {
 		g.subjects = []*subject{&unlogged, &unlogged, &hiding, &hiding, &columnTypes, &shadowing}
+	} else if g.oneIn(5) {
+		g.subjects = []*subject{pick(g, newCodeSubjects)}
 	} else {
 		g.beginnings = []string{"BEGIN READ ONLY", "BEGIN READ ONLY", "START TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY",
 			"BEGIN ISOLATION LEVEL SERIALIZABLE READ ONLY"}
@@ -78,9 +80,11 @@ func stable(body string) string {
 	return `CREATE OR REPLACE FUNCTION common.peek() RETURNS text STABLE LANGUAGE plpgsql AS $f$BEGIN RETURN (` + body + `); END$f$`
 }
 
-// hiding has what a standby would answer otherwise without an error, behind a view, a function and a policy.
+// hiding has what a standby would answer otherwise without an error, behind a view, a function and a policy. docs/limits.md allows
+// the standby's answers if such DDL bypasses Fencepost.
 var hiding = subject{
-	code: true,
+	code:     true,
+	showsDDL: true,
 	setup: []string{`CREATE TABLE common.h (id int, n serial)`, stable(`SELECT count(*) FROM common.h`),
 		`CREATE VIEW common.hv AS SELECT count(*)::text AS said FROM common.h`, `ALTER TABLE common.h ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY`,
 		`CREATE POLICY h ON common.h USING (true)`},

@@ -18,8 +18,8 @@ type subject struct {
 	logins []int
 	// needsNewSessions is set if the answers depend on what DISCARD ALL leaves in a server process.
 	needsNewSessions bool
-	// hidesDDL lets the DDL of a subject with code go past Fencepost.
-	hidesDDL bool
+	// showsDDL keeps all DDL of the script from going past Fencepost.
+	showsDDL bool
 }
 
 // A statement has, for each parameter, the values to choose from. Clients in blocks must not wait for each other: no
@@ -61,6 +61,8 @@ const (
 	parametersLogin
 	compactListLogin
 	tempBuffersLogin
+	northLogin
+	southLogin
 	roleLogin // Its role exists only during a script, so it must be the last.
 )
 
@@ -92,6 +94,8 @@ var (
 		parametersLogin:  {"DateStyle": "ISO, DMY", "TimeZone": "Europe/Rome", "application_name": "twin", "options": "-c app.tenant=home"},
 		compactListLogin: {"options": "-c search_path=" + compactList},
 		tempBuffersLogin: {"options": "-c temp_buffers=4MB"},
+		northLogin:       {"options": "-c app.region=north"},
+		southLogin:       {"options": "-c app.region=south"},
 		roleLogin:        {"options": "-c role=red"},
 	}
 	usualLogins = []int{plainLogin, optionsLogin, parametersLogin}

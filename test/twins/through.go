@@ -129,6 +129,9 @@ func (r *recorder) step(ctx context.Context, step Step) (err error) {
 		r.clients[step.Client] = c
 	}
 	try.To(r.steerReplay(ctx, step))
+	if step.Surprising {
+		try.To(r.awaitTrust(ctx))
+	}
 	c.touched = c.pending
 	answers := try.Get(r.converse(ctx, c, step))
 	if !step.Unreplayed {
