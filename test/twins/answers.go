@@ -19,8 +19,7 @@ type circumstances struct {
 // ranText is a text that a client has begun to run.
 type ranText struct {
 	place
-	client int
-	sql    string
+	sql string
 }
 
 // answerRules say, for each of these differences, whether a pair of answers is exactly what the documentation describes.

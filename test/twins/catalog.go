@@ -15,8 +15,8 @@ import (
 // withoutCatalog is the switch with which Fencepost never knows the catalog.
 const withoutCatalog = "max_catalog_bytes=1"
 
-// setUpThrough makes a script's objects. Fencepost checks every session while its catalog lacks code, which would hide the guard's faults,
-// and it keeps reads of unknown tables on the primary. So for such scripts the DDL passes Fencepost, and they begin when the catalog has it.
+// setUpThrough makes a script's objects. Fencepost checks every session while its catalog lacks code, which would hide the guard's faults.
+// It also keeps reads of unknown tables on the primary. So the DDL of such scripts passes Fencepost, and they wait for the catalog.
 func (r *Rig) setUpThrough(ctx context.Context, s Script) (err error) {
 	defer try.Catch(&err)
 	if !s.Code && !r.standby {

@@ -166,7 +166,7 @@ func (r *replay) note(at place, c *client, a answer) {
 	sql := c.textOf(m)
 	r.circumstances = append(r.circumstances, circumstances{sql: sql, transaction: c.transaction})
 	if a.lines != nil && (m.Kind == query || m.Kind == execute) {
-		r.history = append(r.history, ranText{place: at, client: step.Client, sql: sql})
+		r.history = append(r.history, ranText{place: at, sql: sql})
 	}
 	c.note(at.step, m, a)
 }

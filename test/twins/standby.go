@@ -16,7 +16,7 @@ import (
 // With a standby, Fencepost has reads = "fresh". The direct twin stays on the primary, so a read that a standby answers otherwise, or
 // too early, is a difference like any other.
 
-// GenerateReads returns the script of a seed for a rig with a standby. It has either subjects that a standby cannot serve,
+// GenerateReads returns the script of a seed for a rig with a standby. It has subjects that a standby cannot serve, new code,
 // or transactions that begin READ ONLY. Some of the latter have to move to the primary in their middle.
 func GenerateReads(seed uint64) Script {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 1)), subjects: subjects}
