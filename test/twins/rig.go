@@ -182,11 +182,7 @@ func (r *Rig) level(ctx context.Context, s Script) (err error) {
 	if r.spoiled || process != r.process {
 		try.To(r.restart(ctx, process))
 	}
-	isolation := r.inForce["session_isolation"]
 	try.To(r.enable(ctx, s.Enabled))
-	if r.inForce["session_isolation"] != isolation { // Only a login under auto starts a connection's guard (docs/session-state.md).
-		try.Get(r.console.Run(ctx, "RECONNECT"))
-	}
 	if s.NewServerConnections {
 		try.Get(r.console.Run(ctx, "RECONNECT "+poolName(size)))
 	}
