@@ -45,7 +45,7 @@ func (b *Backend) AppendGuard(out []byte, options codeguard.Options) []byte {
 	return b.Guard.AppendRun(out, options)
 }
 
-// receiveInTrailer takes one answer while the server answers a run of the guard. It returns 0 if the answer must wait.
+// receiveInTrailer takes one answer while the server answers a trailer, such as the guard. It returns 0 if the answer must wait.
 func (b *Backend) receiveInTrailer(one conversation.Answers) (taken int) {
 	a := &one[0]
 	concernsSession := a.Type == wire.MsgParameterStatus || a.Type == wire.MsgNotificationResponse || isFatalErrorResponse(a)
@@ -59,7 +59,7 @@ func (b *Backend) receiveInTrailer(one conversation.Answers) (taken int) {
 		return 0
 	case a.Type == wire.MsgNoticeResponse:
 		_ = b.onNotice(a.Body()) // It fails only on an idle connection.
-	case a.Type == wire.MsgReadyForQuery && a.Body()[0] == wire.TxOpen:
+	case a.Type == wire.MsgReadyForQuery && a.Body()[0] == wire.TxOpen && b.conversation.NextTrailerHandler() == &b.Guard:
 		b.deps.Log.Error().Uint64("backend", b.id).Msg("the guard has run inside a client's transaction")
 	}
 	if isLast := b.conversation.NoteTrailerAnswer(a); !isLast {

@@ -108,6 +108,8 @@ func (b *Backend) trackInternalSuccess(a *conversation.Answer, next conversation
 			b.Session.NoteSettings(b.prelude.settings, b.prelude.removedLeftovers)
 			seen.mustDeliverNow = true // The answers that follow are the client's, and must go through the gate first.
 		}
+	case conversation.OwnerSequenceDiscard:
+		sequenceDiscard{&b.Session}.Answered(a)
 	case conversation.OwnerInjectedStatement:
 		seen.InternalDescribesDone = seen.InternalDescribesDone || next.Type == wire.MsgDescribe && !b.statements.Asked()
 	case conversation.OwnerDeallocate:

@@ -9,7 +9,6 @@ import (
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/loglimit"
-	"fencepost/internal/ownsql"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/reads"
 	"fencepost/internal/state"
@@ -116,17 +115,6 @@ func (f *Frontend) finishTransaction() {
 		f.noteListen()
 	}
 	if len(l.Features) > 0 && f.tryRunFeatureQuery(relay.Feature.QueryAfterTransaction) {
-		return
-	}
-	if session.KeepsBackendBetweenTxns() && l.Backend.Session.EarlierClientLeftovers().Has(serversession.SequenceValues) {
-		// Other clients' values of currval() were left in place, because this client's request did not call that function. The client keeps
-		// the connection and may call currval() later, so DISCARD SEQUENCES removes the values. PostgreSQL cannot remove only some of them,
-		// so the values that this client got from nextval() in the same transaction are lost too. currval() then fails instead of showing
-		// another client's value.
-		l.Backend.Session.NoteEarlierLeftoversRemoved(serversession.SequenceValues)
-		discard := l.NewQueryBetweenRequests(ownsql.SetReadCommitted, state.DiscardSequencesSQL)
-		discard.OnResult = relay.FirstError
-		f.runFeatureQuery(discard, (*Frontend).resumeAfterInternalQuery)
 		return
 	}
 	if l.DDL.WasPublished || session.KeepsBackendBetweenTxns() { // otherwise the next lease requests the catalog

@@ -20,6 +20,9 @@ func (f *Frontend) activeData(p []byte) {
 			f.stashPending = true
 			f.advanceAfterAnswer()
 		}
+	case l.HasStaleSequenceValues() && f.mustDiscardSequencesBefore(p):
+		f.Conn.Stash(p)
+		f.discardSequences()
 	case l.IsPrepareOnlyStandby:
 		f.relayParseOnly(p)
 	case f.readFollowsUnsyncedParse(p):

@@ -10,9 +10,11 @@ import (
 	"fencepost/actors/frontend/settingsync"
 	"fencepost/actors/frontend/shared"
 	"fencepost/actors/lane/pool"
+	"fencepost/internal/ownsql"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/reads"
 	"fencepost/internal/request"
+	"fencepost/internal/state"
 )
 
 // This file is the session's side of package settingsync.
@@ -63,6 +65,25 @@ func (f *Frontend) neededSettingsChange() settingsync.Change {
 		c.LeftoversToRemove &^= serversession.SequenceValues
 	}
 	return c
+}
+
+// mustDiscardSequencesBefore reports whether the request at the start of p begins a further transaction of the lease, as for a pinned
+// client, and needs the DISCARD SEQUENCES that was left out when the lease began.
+func (f *Frontend) mustDiscardSequencesBefore(p []byte) bool {
+	l := f.lease
+	isIdle := l.Server.Idle() && f.hasNothingInFlight() && !l.Backend.HasPrelude()
+	if !isIdle || !f.isAtOrdinaryWork() || l.standbyRead != nil {
+		return false
+	}
+	return !f.sequenceHold().MayKeepCachedNumbers(l.AnalyseRequest(p), false)
+}
+
+func (f *Frontend) discardSequences() {
+	l := f.lease
+	l.Backend.Session.NoteEarlierLeftoversRemoved(serversession.SequenceValues)
+	discard := l.NewQueryBetweenRequests(ownsql.SetReadCommitted, state.DiscardSequencesSQL)
+	discard.OnResult = relay.FirstError
+	f.runFeatureQuery(discard, (*Frontend).resumeAfterInternalQuery)
 }
 
 // requestForPrelude returns the stashed request if a prelude or a deferred BEGIN can be sent in front of it, and otherwise nil.

@@ -19,6 +19,9 @@ const (
 	// OwnerPrelude marks the messages of a prelude, Fencepost's transaction in front of a client's request. The client gets none of their
 	// answers, except a fatal error.
 	OwnerPrelude
+	// OwnerSequenceDiscard marks the messages of a DISCARD SEQUENCES that Fencepost has added to a client's batch. The client gets an answer
+	// only if it is an error.
+	OwnerSequenceDiscard
 	// OwnerClientStatement marks a client's own Parse, Describe or Close. The client gets the answer.
 	OwnerClientStatement
 	// OwnerInjectedStatement marks a Parse, Describe or Close that Fencepost has added. The client gets the answer only if it is an error.
@@ -34,7 +37,7 @@ func (o AnswerOwner) IsForStatementCache() bool { return o >= OwnerClientStateme
 
 // IsHiddenFromClient reports whether the answer to a successful message with this owner is withheld from the client.
 func (o AnswerOwner) IsHiddenFromClient() bool {
-	return o == OwnerPrelude || o == OwnerInjectedStatement
+	return o == OwnerPrelude || o == OwnerSequenceDiscard || o == OwnerInjectedStatement
 }
 
 // NoteSentStatementMessage records a sent message that the statement cache tracks (see AnswerOwner.IsForStatementCache). It must not be
@@ -43,6 +46,13 @@ func (c *Conversation) NoteSentStatementMessage(m PendingMessage) {
 	c.unsynced = true
 	c.pending.push(m)
 	c.pendingStatementMessages++
+}
+
+// NoteSentSequenceDiscard records a sent message with the owner OwnerSequenceDiscard. It must not be called while SkipsUntilSync or
+// CannotMatchAnswers is true.
+func (c *Conversation) NoteSentSequenceDiscard(messageType byte) {
+	c.unsynced = true
+	c.pending.push(PendingMessage{Type: messageType, Owner: OwnerSequenceDiscard})
 }
 
 // NoteSentPrelude records the extended-protocol messages of a prelude, given their types. It puts them in front of all pending messages,

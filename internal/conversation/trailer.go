@@ -73,6 +73,9 @@ func (c *Conversation) IsTrailerNext() bool {
 	return head == c.trailers[0].position
 }
 
+// NextTrailerHandler returns the handler of the oldest trailer. AwaitsTrailer must be true.
+func (c *Conversation) NextTrailerHandler() AnswerHandler { return c.trailers[0].handler }
+
 // NoteTrailerAnswer consumes an answer to the oldest trailer, and hands it to the trailer's handler. It reports whether that was the
 // trailer's last answer.
 func (c *Conversation) NoteTrailerAnswer(a *Answer) (isLast bool) {

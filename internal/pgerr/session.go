@@ -124,7 +124,7 @@ func NumbersNotKept() *Error {
 	return &Error{Severity: SeverityError, Code: ObjectNotInPrerequisite,
 		Message: "currval and lastval are not defined on this shared server connection",
 		Hint: "Retry the transaction, but do not repeat an INSERT that has already committed. " +
-			"From now on, Fencepost keeps sequence values for the clients of this database."}
+			"Fencepost keeps sequence values for as long as clients ask for them."}
 }
 
 // ResetNeedsOtherConnection is for a statement whose code can reset a setting of the client's connection string, on a server connection

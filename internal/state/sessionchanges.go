@@ -473,6 +473,6 @@ const AdvisoryUnlockAllSQL = "SELECT pg_catalog.pg_advisory_unlock_all()"
 
 // ResetSessionSQL is the SQL that removes the state that any client may have left on a server connection. It does not remove statements
 // made with PREPARE, nor state that no query shows (sqltext.LeavesInvisibleState). Unlike DISCARD ALL, it keeps the prepared statements
-// that clients share.
+// that clients share, and the numbers that sequences have cached, together with the values of currval() and lastval().
 const ResetSessionSQL = "CLOSE ALL;SET SESSION AUTHORIZATION DEFAULT;RESET ROLE;RESET ALL;UNLISTEN *;SELECT pg_catalog.pg_advisory_unlock_all();" +
-	"DISCARD TEMP;" + DiscardSequencesSQL
+	"DISCARD TEMP"

@@ -77,6 +77,9 @@ func (s *State) QueriesBeforeReset(reset string) (queries []string) {
 
 // NoteCleanedUp notes that a cleanup has ended, and clears the state that its reset query has certainly removed. The query may be empty.
 func (s *State) NoteCleanedUp(reset string) {
+	if s.needsReset { // Nothing is known of the session, and state.ResetSessionSQL leaves these values.
+		s.earlierClientLeftovers |= SequenceValues
+	}
 	s.needsReset = false
 	s.listens = false
 

@@ -54,6 +54,12 @@ type SessionState struct {
 	LastBackend uint64
 	// LastNextvalSource identifies the table or function through which the client has last called nextval(). It is 0 before the first call.
 	LastNextvalSource uint32
+	// FirstNextvalSource is the first such table or function in the client's last lease that has called nextval().
+	FirstNextvalSource uint32
+	// NextvalWasAmongOthers is set if that call has run on a connection with other clients' values, until the client asks for its own.
+	NextvalWasAmongOthers bool
+	// AsksForSequenceValues is set when the client may have called currval() or lastval(), until it calls nextval() in a lease without asking.
+	AsksForSequenceValues bool
 
 	// Pins are the reasons why the client keeps its server connection between transactions.
 	Pins state.Pins

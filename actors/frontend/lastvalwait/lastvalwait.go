@@ -130,7 +130,7 @@ func (h *BackendHold) NoteSequenceUse(use relay.SequenceUse) {
 		session.LastNextvalSource = use.NextvalSourceID
 		session.PreferLastBackendLeases = client.MaxPreferLastBackendLeases
 		h.state = noHold
-		if !h.HasStaleSequenceValues() && h.isWorthHolding(use.NextvalSourceID) {
+		if !use.IsAmongOthersValues && h.isWorthHolding(use.NextvalSourceID) {
 			h.state = holdWanted
 		}
 		return
@@ -157,28 +157,46 @@ func (h *BackendHold) NoteSequenceUse(use relay.SequenceUse) {
 // sent before that request. The call may limit the lease to a single request.
 func (h *BackendHold) MaySkipDiscardSequences(next *request.Request, inTransaction bool) bool {
 	known := h.CurrentCatalog()
-	if !known.IsTrusted || h.Mode == shared.SessionMode {
+	if h.Mode == shared.SessionMode {
 		return false
 	}
+	if known.MayHaveCachedSequences() {
+		return h.MayKeepCachedNumbers(next, inTransaction)
+	}
+	// A discard wastes nothing here. The values may stay only for a single statement that runs no unknown code, and after which the lease
+	// ends.
 	effects := next.IndirectSideEffects(known.Catalog)
-	if effects.Flags&catalog.ReadsCurrval != 0 {
-		return false
-	}
-	// DISCARD SEQUENCES wastes the numbers that a sequence with CACHE has reserved. If the database may have such a sequence, the discard
-	// is put off until there is a sign of currval() or lastval().
-	if known.MayHaveCachedSequences() && !h.databaseUsesLastval(known) {
-		return !next.HasUnanalysedSQL()
-	}
-	// Otherwise the values may stay only for a single statement that runs no unknown code, and after which the lease ends.
 	isAlone := next.IsOneSelectOrDML() && next.Len == len(h.Conn.Stashed()) && !inTransaction
-	isKnown := effects.Flags&catalog.RunsOpaqueCode == 0
+	isKnown := known.IsTrusted && !h.NeedsSequenceDiscard(&effects)
 	h.singleRequest = isAlone && isKnown && !h.isWorthHolding(effects.SequenceKey)
 	return h.singleRequest
 }
 
-// databaseUsesLastval reports whether a call of currval() or lastval() has been seen in a client's statement or in the database's catalog.
-func (h *BackendHold) databaseUsesLastval(known relay.CatalogSnapshot) bool {
-	return h.Route.CatalogWatch != nil && h.Route.CatalogWatch.CurrvalUsed.Load() || known.UnionOfAllEffects().Flags&catalog.ReadsCurrval != 0
+// MayKeepCachedNumbers reports whether a sequence may have cached numbers, which DISCARD SEQUENCES would waste, and the client's next
+// request needs no discard. The parameter inTransaction is as for MaySkipDiscardSequences.
+func (h *BackendHold) MayKeepCachedNumbers(next *request.Request, inTransaction bool) bool {
+	known := h.CurrentCatalog()
+	if !known.MayHaveCachedSequences() || next.HasUnanalysedSQL() || h.catalogMayLackReader(known) {
+		return false
+	}
+	effects := next.IndirectSideEffects(known.Catalog)
+	mayCallNextval := effects.SequenceKey != 0 || inTransaction || !next.IsOneSelectOrDML()
+	if h.Session.AsksForSequenceValues && mayCallNextval {
+		return false
+	}
+	return !h.NeedsSequenceDiscard(&effects)
+}
+
+// catalogMayLackReader reports whether any statement may read a sequence value, although the catalog does not show that.
+func (h *BackendHold) catalogMayLackReader(known relay.CatalogSnapshot) bool {
+	switch {
+	case h.Route.SessionIsolation == shared.IsolateAlways:
+		return true
+	case h.Route.SessionIsolation == shared.IsolateBySQLText:
+		return h.DatabaseUsesLastval(known)
+	}
+	// DDL may have attached an existing function to a table.
+	return known.IsOutdated && (h.DatabaseUsesLastval(known) || known.UnionOfAllEffects().Flags&catalog.RunsOpaqueCode != 0)
 }
 
 // HoldAfterTransaction is called after a transaction. It reports whether the client keeps its connection, in case it calls currval() or
@@ -207,7 +225,7 @@ func (h *BackendHold) IsHoldingIdleBackend() bool {
 // connection forever.
 func (h *BackendHold) maxUnanalysedRequests(known relay.CatalogSnapshot) uint8 {
 	// Many inserted rows may refer to one parent row, each through a column default that calls currval().
-	if known.IsOutdated && h.databaseUsesLastval(known) {
+	if known.IsOutdated && h.DatabaseUsesLastval(known) {
 		return 64
 	}
 	return 8
@@ -230,7 +248,7 @@ func (h *BackendHold) TryServeOnHeldBackend(p []byte) bool {
 	mayAsk := isUnread || h.unknownCodeMayCallLastval(known)
 	// A connection that quick_pool_size reserves for quick transactions is lost to them if it blocks on a lock. The mere possibility of a
 	// currval() is therefore not enough to keep such a connection.
-	isUnfounded := mayAsk && lane.IsQuickPoolConn(h.Backend) && !h.databaseUsesLastval(known)
+	isUnfounded := mayAsk && lane.IsQuickPoolConn(h.Backend) && !h.DatabaseUsesLastval(known)
 	if mayAsk && !isUnfounded && h.unanalysedRequests < h.maxUnanalysedRequests(known) {
 		h.unanalysedRequests++
 		return true
@@ -243,7 +261,7 @@ func (h *BackendHold) TryServeOnHeldBackend(p []byte) bool {
 // from the catalog may call lastval(). A request on a held connection skips the fence, so with fence = "always" there must also be a sign
 // that the database uses lastval().
 func (h *BackendHold) unknownCodeMayCallLastval(known relay.CatalogSnapshot) bool {
-	return known.IsOutdated && (h.Route.Spec.Fence != lane.FenceAlways || h.databaseUsesLastval(known))
+	return known.IsOutdated && (h.Route.Spec.Fence != lane.FenceAlways || h.DatabaseUsesLastval(known))
 }
 
 // Expire is called when lastval_wait has passed, and normally ends the hold. A request that is in progress has arrived in time, and may be

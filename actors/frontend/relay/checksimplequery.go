@@ -3,7 +3,6 @@ package relay
 import (
 	"fencepost/actors/frontend/client"
 	"fencepost/actors/frontend/shared"
-	"fencepost/internal/catalog"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
@@ -20,10 +19,6 @@ func (r *ChunkForwarder) editQuery(m request.Message) *pgerr.Error {
 	}
 	if m.IsTooLongToAnalyse() {
 		r.SideEffects = r.CurrentCatalog().sideEffectsOfUnreadText()
-		r.beginCurrvalScan(m)
-		if r.currvalScan.hasFound() {
-			r.SideEffects.Flags |= catalog.ReadsCurrval
-		}
 	} else {
 		r.LookUpSideEffects(m.Body, false)
 	}
@@ -51,6 +46,9 @@ func (r *ChunkForwarder) editQuery(m request.Message) *pgerr.Error {
 		}
 		return e
 	}
+	if r.IsStopped {
+		return nil
+	}
 	if name := r.LastSQL.Facts.DeallocatedName(); name != "" {
 		r.rewriteDeallocate(m, name)
 	} else if report := r.LastSQL.Facts.Session; report.MayHaveEffect(sqltext.DeallocatesSome) {
@@ -59,10 +57,11 @@ func (r *ChunkForwarder) editQuery(m request.Message) *pgerr.Error {
 	return nil
 }
 
-// whyBackendCannotRun returns an error if the statement with r.SideEffects could give a wrong result on this server connection.
+// whyBackendCannotRun returns an error if the statement with r.SideEffects could give a wrong result on this server connection. It may
+// make a Query or Bind wait instead.
 func (r *ChunkForwarder) whyBackendCannotRun(facts sqltext.Facts) *pgerr.Error {
-	if r.mayReadStaleSequenceValue() {
-		return pgerr.NumbersNotKept()
+	if e := r.hideStaleSequenceValues(facts); e != nil || r.IsStopped {
+		return e
 	}
 	return r.checkResetOfStartupSettings(facts)
 }

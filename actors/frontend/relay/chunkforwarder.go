@@ -115,11 +115,6 @@ func (r *ChunkForwarder) processRestOfMessage() *pgerr.Error {
 		r.WaitForAnswers() // ResumeAfterAnalysis ends this wait.
 		return nil
 	}
-	if r.currvalScan != nil {
-		if e := r.continueCurrvalScan(); e != nil {
-			return e
-		}
-	}
 	return r.processFragment()
 }
 

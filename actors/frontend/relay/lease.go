@@ -87,6 +87,7 @@ type leaseState struct {
 	loginDDL    loginChanges         // applyloginchanges.go
 	guard       guardedTransaction   // code_guard.go
 	ending      requestEnding        // code_guard.go
+	sequences   sequenceCalls        // currvalisolation.go
 
 	sessionStatements *SessionModeStatements // sessionmodeprepared.go
 	sessionCode       sessionModeCode        // session_mode_leftovers.go
@@ -98,9 +99,6 @@ type leaseState struct {
 	accountedParams serversession.ParamValues
 	// longParse is non-nil while a Parse that is too long to be analysed is being forwarded.
 	longParse *prepared.LongParse
-	// currvalScan searches the last long text for currval and lastval. It is nil unless the connection had stale sequence values when that
-	// text began.
-	currvalScan *currvalScanner
 	// Leftovers describes the state that the client has left on the connection so far.
 	Leftovers backend.StateLeftByHolder
 
@@ -203,6 +201,7 @@ func (l *Lease) Release() {
 	}
 	l.endQueryStats()
 	l.releaseReportedPID()
+	l.noteUnreadSequenceValues()
 	if l.tempBuffers.isUsed {
 		l.recordTempBuffersOnBackend()
 	}

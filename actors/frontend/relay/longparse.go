@@ -64,7 +64,6 @@ func (r *ChunkForwarder) beginLongParse(m request.Message, parse request.Parse) 
 	if m.IsUnnamedParse() {
 		r.longParse = names.BeginLongUnnamed(statements, textLen, r.LastSQL.Facts)
 		r.bindWait = unnamedBindWait{awaitsBind: true}
-		r.beginCurrvalScan(m)
 	} else {
 		r.BeginEdit()
 		r.EditedOutput, r.longParse = names.BeginLongNamed(r.EditedOutput, statements, parse.Name, textLen, r.parseEnvironment(), r.MaxPreparedStatements())
@@ -135,10 +134,7 @@ func (l *Lease) continueUnnamedBindWait() bool {
 
 // sideEffectsOfLongStatement returns the side effects to assume for a long statement that has not been analysed with the present catalog.
 // They include the side effects that an earlier catalog has shown, which the caller passes as the parameter found.
-func (l *Lease) sideEffectsOfLongStatement(known CatalogSnapshot, found catalog.SideEffects, name []byte) catalog.SideEffects {
-	if len(name) == 0 && l.currvalScan.hasFound() && found.Flags == 0 {
-		found.Flags = catalog.ReadsCurrval
-	}
+func sideEffectsOfLongStatement(known CatalogSnapshot, found catalog.SideEffects) catalog.SideEffects {
 	effects := known.sideEffectsOfUnreadText()
 	effects.Merge(found)
 	if found.Flags&catalog.AltersTable != 0 { // The earlier catalog may lack an event trigger.

@@ -133,6 +133,8 @@ func (r *ChunkForwarder) editBind(m request.Message) *pgerr.Error {
 		}
 	}
 	switch {
+	case r.IsStopped:
+		return nil
 	case len(bind.Statement) == 0:
 		return r.bindUnnamed(m, &bind)
 	case r.nameIsUncertain():
@@ -170,7 +172,7 @@ func (r *ChunkForwarder) lookUpBindSideEffects(name []byte) {
 		r.SideEffects = effects
 		r.addAssumedSideEffects(known, names.Facts(name))
 	} else {
-		r.SideEffects = r.sideEffectsOfLongStatement(known, effects, name)
+		r.SideEffects = sideEffectsOfLongStatement(known, effects)
 		r.analyseInBackground(names.ReanalysisJob(known.Catalog, name))
 	}
 }

@@ -36,6 +36,9 @@ const (
 type Watch struct {
 	// CurrvalUsed is set once a client has run or defined something that may call currval or lastval.
 	CurrvalUsed atomic.Bool
+	// SequenceDiscards says, for each catalog.SideEffects.SequenceKey, whether to discard other clients' sequence values before such a
+	// call of nextval(), because a call of currval() or lastval() tends to follow.
+	SequenceDiscards Precautions
 	// FormatSettingsVary is set once a transaction has set TimeZone or a similar setting, and has then run code with the effect
 	// catalog.PlanDependsOnFormats. From then on, no client inherits such plans from another.
 	FormatSettingsVary atomic.Bool
