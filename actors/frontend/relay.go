@@ -29,6 +29,7 @@ func (f *Frontend) activeData(p []byte) {
 		f.Conn.Stash(p)
 		f.syncBeforeRead()
 	case l.OtherClientFixedTempBuffers() && f.tryMoveForTempBuffers(p):
+	case len(l.Backend.Session.CustomSettings()) > 0 && f.tryMoveForCustomSetting(p):
 	default:
 		f.Conn.Stash(f.relay(p))
 	}

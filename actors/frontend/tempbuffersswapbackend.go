@@ -1,17 +1,11 @@
 package frontend
 
 import (
-	"bytes"
-
-	"fencepost/actors/frontend/phase"
 	"fencepost/actors/frontend/relay"
 	"fencepost/actors/frontend/shared"
-	"fencepost/actors/frontend/standby"
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/pgerr"
-	"fencepost/internal/sqltext"
 	"fencepost/internal/state"
-	"fencepost/internal/wire"
 )
 
 // PostgreSQL does not let a session change temp_buffers once it has used a temporary table. This file gets a client another server
@@ -56,42 +50,9 @@ func (f *Frontend) mayGetTempBuffersElsewhere(e *pgerr.Error) bool {
 // tryMoveForTempBuffers ends the lease if the request p sets temp_buffers right after BEGIN, and reports whether it has done so. The
 // transaction is then opened again on the next connection (reopentxnonprimary.go).
 func (f *Frontend) tryMoveForTempBuffers(p []byte) bool {
-	l, session := f.lease, &f.session
-	isOrdinaryLease := !session.KeepsBackendBetweenTxns() && l.standbyRead == nil && f.isAtOrdinaryWork()
-	if !isOrdinaryLease || !f.hasNothingInFlight() || l.Server.TxStatus() != wire.TxOpen {
+	if !f.mayMoveAfterBegin() || f.loneBeginSQL() == nil || !f.lease.RequestsSetTempBuffers(p) {
 		return false
 	}
-	begin := f.loneBeginSQL()
-	if begin == nil || !l.RequestsSetTempBuffers(p) {
-		return false
-	}
-	f.Conn.Stash(p)
-	f.opening = &pendingBegin{moved: &standby.TxnMovingToPrimary{
-		SetupRequests:  wire.AppendQuery(nil, string(begin)),
-		TxStatus:       wire.TxOpen,
-		ReportedParams: session.ReportedParams,
-	}}
-	f.checkIn(pool.Broken)
-	f.enter(phase.Idle)
-	f.requested = f.Now()
+	f.moveAfterBegin(p, pool.Broken)
 	return true
-}
-
-// loneBeginSQL returns the SQL of the client's BEGIN if the lease has sent nothing else, and otherwise nil.
-func (f *Frontend) loneBeginSQL() []byte {
-	l := f.lease
-	sent, isKept := l.Journal.CurrentTransaction()
-	if !isKept || len(sent) != l.BytesSent {
-		return nil
-	}
-	first := l.AnalyseRequest(sent)
-	if first.Len != len(sent) || len(first.Statements) != 1 {
-		return nil
-	}
-	s := &first.Statements[0]
-	if s.Facts.Kind != sqltext.KindBegin || s.Facts.StatementCount != 1 {
-		return nil
-	}
-	sql, _, _ := bytes.Cut(f.Reader.StatementText(s), []byte{0})
-	return bytes.Clone(sql)
 }

@@ -197,6 +197,7 @@ func analyzeFunctionSource(c *bodyAnalysis, body []byte, language string) {
 	c.flags |= findSystemMentions(body)
 	r.guessSettingNames()
 	c.findSettingReads(body)
+	c.findSettingUses(body)
 	if c.flags&(RunsOpaqueCode|FunctionMayRunDDL) != 0 && sqltext.MayChangeLogins(body) {
 		c.flags |= AltersLoginDefaults
 	}

@@ -36,6 +36,7 @@ func (c *Catalog) withNewTables(next *rowSnapshot, latest *fetchResponse) *Catal
 	sum.LoginSettingsDigest = latest.loginSettingsDigest
 	sum.snapshot = next
 	sum.customSettingsRead = next.customSettingsRead()
+	sum.settingUses = next.settingUses()
 	sum.relationCount += tables.relationCount
 	sum.bytes += sum.incrementalPartsBytes() - c.incrementalPartsBytes()
 	return sum

@@ -85,6 +85,7 @@ type Catalog struct {
 	typeEffects        map[uint32]int32
 	userSettable       map[string]bool // by name, whether a setting that the server lists may be set without a privilege
 	customSettingsRead []string
+	settingUses        settingUses
 	hasCachedSequences bool
 	hasDomains         bool
 	statefulCode       []StatefulCode

@@ -73,7 +73,7 @@ func (c *rowChunk) bytes() int64 {
 func (b *analyzedBody) bytes() int64 {
 	bytes := sizeOf[analyzedBody]() + sliceBytes(b.nameUses) + sliceBytes(b.objectRefs)
 	bytes += stringsBytes(b.reasons) + stringsBytes(b.changedSettings) + stringsBytes(b.guessedSettings) + stringsBytes(b.userCalls)
-	bytes += stringsBytes(b.settingsRead)
+	bytes += stringsBytes(b.settingsRead) + stringsBytes(b.settingsTested) + stringsBytes(b.settingsCreated)
 	for _, r := range b.objectRefs {
 		bytes += textBytes(r.firstTextArg)
 	}

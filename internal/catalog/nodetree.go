@@ -57,6 +57,8 @@ type treeNode struct {
 	datum          []byte
 	datumType      uint32
 	children       []treeNode // the range table of a query, the arguments of a function
+	// settingRead is the setting that a call of current_setting names. firstArgumentSetting is the same for the node's first argument.
+	settingRead, firstArgumentSetting string
 }
 
 // objectFields are the node fields whose OID becomes an objectRef directly, with the class of the object that the OID refers to. :funcid is
@@ -78,6 +80,9 @@ func analyzeNodeTree(c *bodyAnalysis, text []byte) {
 			n.finishNode(c)
 			stack = stack[:len(stack)-1]
 			parent := &stack[len(stack)-1]
+			if n.settingRead != "" {
+				parent.noteSettingReadBelow(c, n.settingRead)
+			}
 			if n.tag == "RELABELTYPE" && len(n.children) == 1 {
 				n = &n.children[0]
 			}
@@ -138,6 +143,8 @@ const (
 	commandUpdate, commandInsert, commandDelete = 2, 3, 4
 
 	boolType, textType, varcharType = 16, 25, 1043
+
+	setConfigOID = 2078
 )
 
 func (n *treeNode) finishNode(c *bodyAnalysis) {
@@ -163,9 +170,15 @@ func (n *treeNode) finishNode(c *bodyAnalysis) {
 		c.objectRefs = append(c.objectRefs, f)
 		if (n.oid == currentSettingOID || n.oid == currentSettingOrNullOID) && len(n.children) > 0 {
 			if name := n.children[0].constantText(); name == "" || strings.Contains(name, ".") {
-				c.addSettingRead(strings.ToLower(name))
+				n.settingRead = strings.ToLower(name)
+				c.addSettingRead(n.settingRead)
 			}
 		}
+		if n.oid == setConfigOID {
+			c.addSettingUse(CreatesSetting, &c.settingsCreated, strings.ToLower(f.firstTextArg))
+		}
+	case "NULLIFEXPR", "COALESCEEXPR":
+		n.finishNullTest(c)
 	case "CONST":
 		if text := n.constantText(); len(c.guessedSettings) < maxGuessedSettings && sqltext.IsCustomSettingName([]byte(text)) {
 			c.guessedSettings = append(c.guessedSettings, strings.ToLower(text))
@@ -199,14 +212,16 @@ func (n *treeNode) finishNode(c *bodyAnalysis) {
 	}
 }
 
+// textLengthAndHeader is the number of bytes in a treeNode.datum that precede the characters of a text.
+const textLengthAndHeader = 1 + 4
+
 // constantText returns the value of a text or varchar constant, and "" for any other node.
 func (n *treeNode) constantText() string {
-	const lengthAndHeader = 1 + 4
 	isText := n.datumType == textType || n.datumType == varcharType
-	if n.tag != "CONST" || !isText || len(n.datum) <= lengthAndHeader {
+	if n.tag != "CONST" || !isText || len(n.datum) <= textLengthAndHeader {
 		return ""
 	}
-	return string(n.datum[lengthAndHeader:])
+	return string(n.datum[textLengthAndHeader:])
 }
 
 // typeFlags returns flagsOfTypes for the types of a node's result and arguments. It leaves out arguments whose type is not kept in

@@ -92,6 +92,10 @@ const (
 	ReportsProcessID
 	ListsProcesses
 	SignalsProcess
+	// TestsSetting says that the database's code may tell whether one of Catalog.SettingsTested exists, and CreatesSetting that it may set
+	// one of Catalog.SettingsCreated, if only for a transaction. The console shows neither.
+	TestsSetting
+	CreatesSetting
 
 	// convertsValues says that code converts values to or from text, or between date and time types.
 	convertsValues

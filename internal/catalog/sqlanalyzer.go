@@ -19,6 +19,8 @@ type bodyAnalysis struct {
 	resetSettings       *SettingsResetByCode
 	guessedSettings     []string // strings that may be names of custom settings
 	settingsRead        []string // the custom settings that the code reads
+	settingsTested      []string // those of them whose absence makes a difference
+	settingsCreated     []string // the custom settings that the code sets in any way
 	// readsComputedSetting says that the code reads a setting whose name is not a constant.
 	readsComputedSetting bool
 	nameUses             []nameUse

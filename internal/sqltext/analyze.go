@@ -164,8 +164,11 @@ func (r *analyzer) analyzeStatements() Facts {
 	if r.Effects&(RunsUnseenCode|MayPinSession|CallsUserCode) != 0 && mentionsCurrvalOrLastval(r.text) {
 		r.Effects |= ReadsCurrval
 	}
-	r.SettingsRead = r.cache.settingsReadBy(r.text)
-	if !r.isNeutral() || r.SettingsRead != "" {
+	r.cache.findSettingReads(&r.SessionReport, r.text)
+	if f.Has(SetsLocally) || r.Effects&(ChangesSettings|ResetsSettings|RunsUnseenCode|CallsUserCode) != 0 {
+		r.SettingsCreated = r.cache.settingsIn(r.text, AppendSettingsCreated)
+	}
+	if !r.isNeutral() || r.SettingsRead != "" || r.SettingsCreated != "" {
 		f.Session = r.cache.intern(&r.SessionReport)
 	}
 	return f

@@ -6,7 +6,7 @@ import "slices"
 // use. Only one goroutine may use it at a time.
 type SessionReportInterner struct {
 	names     map[string]string
-	reports   map[string]*SessionReport // keyed by Effects, UserFunctions and SettingsRead
+	reports   map[string]*SessionReport // keyed by Effects, UserFunctions and the custom settings
 	functions []string
 	key       []byte
 }
@@ -16,7 +16,7 @@ type SessionReportInterner struct {
 const maxCacheEntries, maxCacheKeyBytes = 1024, 512
 
 // Analyze is like the function Analyze, but uses the cache. Once the cache is warm, it allocates only for a SessionReport that has more
-// than Effects, UserFunctions and SettingsRead.
+// than Effects, UserFunctions, SettingsRead, SettingsTested and SettingsCreated.
 func (m *SessionReportInterner) Analyze(text []byte) Facts { return analyze(text, nil, m) }
 
 // recordFunction adds the function that t names to UserFunctions.
@@ -40,12 +40,20 @@ func (r *analyzer) recordFunction(t Token) {
 	m.functions = r.UserFunctions
 }
 
-// settingsReadBy returns the value for SessionReport.SettingsRead. m may be nil.
-func (m *SessionReportInterner) settingsReadBy(text []byte) string {
-	if m == nil {
-		return string(AppendSettingsRead(nil, text))
+// findSettingReads sets SettingsRead and SettingsTested in r. m may be nil.
+func (m *SessionReportInterner) findSettingReads(r *SessionReport, text []byte) {
+	r.SettingsRead = m.settingsIn(text, AppendSettingsRead)
+	if r.SettingsRead != "" {
+		r.SettingsTested = m.settingsIn(text, AppendSettingsTested)
 	}
-	m.key = AppendSettingsRead(m.key[:0], text)
+}
+
+// settingsIn returns the words that a function such as AppendSettingsRead finds in text. m may be nil.
+func (m *SessionReportInterner) settingsIn(text []byte, appendWords func(dst, text []byte) []byte) string {
+	if m == nil {
+		return string(appendWords(nil, text))
+	}
+	m.key = appendWords(m.key[:0], text)
 	if len(m.key) == 0 || len(m.key) > maxCacheKeyBytes {
 		return string(m.key)
 	}
@@ -67,7 +75,9 @@ func (m *SessionReportInterner) intern(r *SessionReport) *SessionReport {
 	for _, name := range r.UserFunctions {
 		m.key = append(append(m.key, name...), 0)
 	}
-	m.key = append(m.key, r.SettingsRead...)
+	for _, names := range [...]string{r.SettingsRead, r.SettingsTested, r.SettingsCreated} {
+		m.key = append(append(m.key, names...), ';')
+	}
 	details := len(r.SettingNames) + len(r.ResetNames) + len(r.SettingNameParams) + len(r.LocalSettingParams) + len(r.DeallocatedNames) + len(r.ExecutedName) + len(r.LoadedLibrary) + len(r.ListenCommands) + len(r.DDLTargets)
 	shared := !r.SignalsBackend && len(m.key) <= maxCacheKeyBytes && details == 0
 	if known := m.reports[string(m.key)]; shared && known != nil {

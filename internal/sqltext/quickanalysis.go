@@ -35,8 +35,10 @@ func analyzeFastPath(l Lexer, m *SessionReportInterner) (f Facts, ok bool) {
 	}
 	ok, readsSetting := allCallsHarmless(l.text, l.pos)
 	if ok && readsSetting {
-		if names := m.settingsReadBy(l.text); names != "" {
-			f.Session = m.intern(&SessionReport{SettingsRead: names})
+		var report SessionReport
+		m.findSettingReads(&report, l.text)
+		if report.SettingsRead != "" {
+			f.Session = m.intern(&report)
 		}
 	}
 	return f, ok

@@ -48,6 +48,8 @@ type SessionReport struct {
 	ExecutedName       string               // the name in a text that is one EXECUTE, also inside EXPLAIN or CREATE TABLE AS
 	LoadedLibrary      string               // the name in a LOAD
 	SettingsRead       string               // the custom settings that the text reads, as AppendSettingsRead lists them
+	SettingsTested     string               // those of them whose absence makes a difference, as AppendSettingsTested lists them
+	SettingsCreated    string               // the custom settings that the text sets in any way, as AppendSettingsCreated lists them
 	ListenCommands     []ListenCommand      // the LISTEN and UNLISTEN statements, in order
 	DDLTargets         []DatabaseRoleTarget // targets of the statements with NeedsUnusedDatabase or ChangesLogins
 }

@@ -1,6 +1,9 @@
 package sqltext
 
-import "bytes"
+import (
+	"bytes"
+	"iter"
+)
 
 // PostgreSQL cannot list custom settings such as app.tenant, so Fencepost must learn their names from the code that sets or reads them.
 // This file finds the reads. It does not tokenize, so it finds them in dynamic SQL and in other languages too. A false find is harmless.
@@ -10,31 +13,53 @@ const ComputedSettingName = "?"
 
 const currentSetting = "current_setting"
 
+const spaces = " \t\r\n"
+
 // AppendSettingsRead appends a word and a space to dst for each custom setting that text reads with current_setting() or SHOW. The word is
 // the name in lower case, or a parameter such as $1, or ComputedSettingName.
-func AppendSettingsRead(dst, text []byte) []byte {
+func AppendSettingsRead(dst, text []byte) []byte { return appendReads(dst, text, nil) }
+
+// appendReads leaves out each call for which skips returns true, given the text before and after the function's name. skips may be nil.
+func appendReads(dst, text []byte, skips func(before, after []byte) bool) []byte {
 	if !containsFourLetters(text, "ting") && !containsFourLetters(text, "show") {
 		return dst
 	}
-	for at := 0; at < len(text); at++ {
-		end := at
-		for end < len(text) && isSettingNameByte(text[end]) {
-			end++
-		}
-		switch word, rest := text[at:end], text[end:]; {
+	for start, end := range words(text) {
+		switch word, rest := text[start:end], text[end:]; {
 		case equalsLower(word, "show"):
-			dst, _ = appendCustomName(dst, bytes.TrimLeft(rest, " \t\r\n"))
-		case equalsLower(word, currentSetting):
-			if argument, isCall := bytes.CutPrefix(bytes.TrimLeft(rest, "\" \t\r\n"), []byte("(")); isCall {
-				dst = appendArgument(dst, bytes.TrimLeft(argument, "( \t\r\n"))
-			}
+			dst, _ = appendCustomName(dst, bytes.TrimLeft(rest, spaces))
+		case equalsLower(word, currentSetting) && (skips == nil || !skips(text[:start], rest)):
+			dst = appendFirstArgument(dst, rest)
 		}
-		at = end
 	}
 	return dst
 }
 
-// appendArgument appends the word for the argument of current_setting with which text begins.
+// words iterates over the start and end of each word in text.
+func words(text []byte) iter.Seq2[int, int] {
+	return func(yield func(start, end int) bool) {
+		for at := 0; at < len(text); at++ {
+			start := at
+			for at < len(text) && isSettingNameByte(text[at]) {
+				at++
+			}
+			if at > start && !yield(start, at) {
+				return
+			}
+		}
+	}
+}
+
+// appendFirstArgument appends the word for the first argument of a call, given the text after the function's name.
+func appendFirstArgument(dst, text []byte) []byte {
+	argument, isCall := bytes.CutPrefix(bytes.TrimLeft(text, `"`+spaces), []byte("("))
+	if !isCall {
+		return dst
+	}
+	return appendArgument(dst, bytes.TrimLeft(argument, "("+spaces))
+}
+
+// appendArgument appends the word for the name of a setting with which text begins.
 func appendArgument(dst, text []byte) []byte {
 	if len(text) > 1 && text[0] == '$' && charClasses[text[1]]&digit != 0 {
 		return append(append(dst, text[:skipClass(text, 1, digit)]...), ' ')

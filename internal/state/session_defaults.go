@@ -34,6 +34,11 @@ func (d Defaults) IsAlteredLike(other Defaults) bool {
 	return d.h.Value().Altered == other.h.Value().Altered
 }
 
+// Has reports whether a session begins with a setting that differs from PostgreSQL's own defaults.
+func (d Defaults) Has(name string) bool {
+	return d.IsKnown() && (d.h.Value().Altered.has(name) || d.h.Value().Configured.has(name))
+}
+
 // PacketHasAny reports whether the startup packet has set one of the settings. d must be known.
 func (d Defaults) PacketHasAny(settings Settings) bool {
 	return slices.ContainsFunc(settings.List(), func(x Setting) bool { return d.h.Value().FromPacket.has(x.Name) })

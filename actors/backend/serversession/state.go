@@ -19,6 +19,7 @@
 //
 //   - All clients share the LoginDefaults, the objects of connect_query, and the statements that package prepared has named.
 //   - No reset undoes the size in TempBuffers.
+//   - No reset removes the names in CustomSettings.
 //   - SequenceValues stay until a request may read them.
 //   - docs/limits.md lists the state that Fencepost cannot see at all.
 package serversession
@@ -40,6 +41,8 @@ type State struct {
 	paramsAfterReset ParamValues
 	// settings are the session's settings that the server does not report.
 	settings state.Settings
+	// customSettings are the custom settings that clients have created.
+	customSettings state.SettingNames
 
 	// These describe the login (detectstaledefaults.go).
 	resetConstraints ResetConstraints
@@ -92,9 +95,22 @@ func (s *State) UnreportedSettings() state.Settings { return s.settings }
 // NoteSettings records the session's new UnreportedSettings. removed is the kinds of state left by a client that were cleared while the
 // settings were applied.
 func (s *State) NoteSettings(settings state.Settings, removed Leftovers) {
+	if settings != s.settings {
+		for x := range settings.All {
+			if strings.Contains(x.Name, ".") {
+				s.NoteCustomSetting(x.Name)
+			}
+		}
+	}
 	s.settings = settings
 	s.NoteEarlierLeftoversRemoved(removed)
 }
+
+// CustomSettings returns the custom settings that clients have created in the session, as far as Fencepost has seen.
+func (s *State) CustomSettings() state.SettingNames { return s.customSettings }
+
+// NoteCustomSetting adds a name to CustomSettings.
+func (s *State) NoteCustomSetting(name string) { s.customSettings.Add(name) }
 
 // NoteParameterStatus applies the well-formed body of a ParameterStatus message, and reports whether TrackedParams has changed.
 func (s *State) NoteParameterStatus(body []byte) (changed bool) {

@@ -95,7 +95,7 @@ func (p *ParseTracker) tryUseNamedStatement(r *relay.ChunkForwarder, m request.M
 		return false
 	}
 	r.LookUpSideEffects(parse.Text, parse.HasParameterTypes)
-	if r.SideEffects.Flags != 0 {
+	if r.SideEffects.Flags&^catalog.TestsSetting != 0 {
 		return false
 	}
 	statements := r.Backend.Statements()

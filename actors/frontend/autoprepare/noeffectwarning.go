@@ -4,6 +4,7 @@ import (
 	"fencepost/actors/frontend/client"
 	"fencepost/actors/frontend/relay"
 	"fencepost/actors/frontend/shared"
+	"fencepost/internal/catalog"
 )
 
 // This file warns the operator when prepare_unnamed is on, but cannot apply to any statement of a database.
@@ -33,7 +34,7 @@ func whyNoEffect(l *relay.Lease) string {
 		return "max_packet_size is set"
 	case l.MaxPreparedStatements() == 0:
 		return "max_prepared_statements is 0"
-	case l.CurrentCatalog().EffectsOfEveryStatement().Flags != 0:
+	case l.CurrentCatalog().EffectsOfEveryStatement().Flags&^catalog.TestsSetting != 0:
 		return "any statement may run a user-defined function through a cast, an operator class or an overload in pg_catalog"
 	}
 	return ""

@@ -49,6 +49,8 @@ type SessionState struct {
 	// KeptDefaults is nil until the client gets a connection with other defaults. Its values are among the StartupSettings.
 	KeptDefaults *state.KeptDefaults
 
+	CustomSettings CustomSettings
+
 	// LastBackend is the ID of the server connection that the client had last. Once the client has called nextval(), a standby's connection
 	// that runs only reads checked against the catalog does not count.
 	LastBackend uint64
@@ -77,6 +79,26 @@ type SessionState struct {
 	DescribesPortals bool
 	// HasPreparedSQLExecute is set once the client has sent a Parse of SQL that names another prepared statement, as EXECUTE does.
 	HasPreparedSQLExecute bool
+}
+
+// CustomSettings records which custom settings, such as app.actor, would exist in a client's direct session, and which it expects to lack.
+type CustomSettings struct {
+	// Created are those that the client's statements may have set. TestedTooLate are those that it has lacked, but has found on its
+	// connection in the middle of a transaction.
+	Created, TestedTooLate state.SettingNames
+	// Guessed is the setting for which the present transaction has avoided a connection, until a statement tests it.
+	Guessed string
+	// AvoidsThoseOfOthers is set once the client has declined a connection for such a setting, until it creates a new one itself.
+	AvoidsThoseOfOthers bool
+}
+
+// HasCustomSetting reports whether a custom setting may exist in the client's session.
+func (s *SessionState) HasCustomSetting(name string) bool {
+	if s.CustomSettings.Created.Has(name) {
+		return true
+	}
+	_, isSet := s.Settings.Find(name)
+	return isSet || s.Defaults.Has(name)
 }
 
 // MaxPreferLastBackendLeases bounds the number of further leases for which a client prefers its last server connection, so that connections

@@ -202,6 +202,7 @@ func (l *Lease) Release() {
 	l.endQueryStats()
 	l.releaseReportedPID()
 	l.noteUnreadSequenceValues()
+	l.noteNeedlessSettingGuess()
 	if l.tempBuffers.isUsed {
 		l.recordTempBuffersOnBackend()
 	}

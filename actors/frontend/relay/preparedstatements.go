@@ -222,6 +222,7 @@ func (r *ChunkForwarder) noteBind(m request.Message, bind *request.Bind, facts s
 	}
 	if report != nil {
 		r.followBoundSettingsRead(report.SettingsRead, bind)
+		r.noteBoundSettingsCreated(report.SettingsCreated, bind)
 	}
 	facts.Session = report
 	r.noteStatementEffects(facts)

@@ -1,7 +1,7 @@
 package relay
 
 import (
-	"bytes"
+	"iter"
 	"strconv"
 	"strings"
 
@@ -25,14 +25,23 @@ func (l *Lease) followSettingsRead(words string) {
 
 // followBoundSettingsRead records the names that a statement takes from its parameters, as in current_setting($1).
 func (l *Lease) followBoundSettingsRead(words string, bind *request.Bind) {
-	for word := range strings.FieldsSeq(words) {
-		number, isParameter := strings.CutPrefix(word, "$")
-		if !isParameter {
-			continue
-		}
-		n, _ := strconv.Atoi(number) // Parameter returns nil for a number that is out of range.
-		if name := bind.Parameter(n); sqltext.IsCustomSettingName(name) {
-			l.followSetting(string(bytes.ToLower(name)))
+	for name := range boundSettingNames(words, bind) {
+		l.followSetting(name)
+	}
+}
+
+// boundSettingNames iterates over the names of custom settings that a Bind has for the parameters among words, such as $1.
+func boundSettingNames(words string, bind *request.Bind) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for word := range strings.FieldsSeq(words) {
+			number, isParameter := strings.CutPrefix(word, "$")
+			if !isParameter {
+				continue
+			}
+			n, _ := strconv.Atoi(number) // Parameter returns nil for a number that is out of range.
+			if name := bind.Parameter(n); sqltext.IsCustomSettingName(name) && !yield(strings.ToLower(string(name))) {
+				return
+			}
 		}
 	}
 }

@@ -19,6 +19,9 @@ func (m *Machine) wanted(now monotime.Time) int {
 	if !m.draining {
 		keep = max(keep, m.cfg.MinSize-m.Elsewhere.Size)
 	}
+	if m.lacksSpared && !m.draining {
+		keep = max(keep, len(m.slots)-m.counts[Closing]+1)
+	}
 	if k := keep - (len(m.slots) - m.counts[Closing]); k > n && now >= m.attempts.nextSpare {
 		n = k
 	}
@@ -50,7 +53,8 @@ func (m *Machine) dial(now monotime.Time) {
 
 func (m *Machine) openSlot(now monotime.Time) *Slot {
 	m.seq++
-	s := &Slot{state: Dialling, since: now, index: len(m.slots), lifeShare: m.seq*61%201 - 100}
+	s := &Slot{state: Dialling, since: now, index: len(m.slots), lifeShare: m.seq*61%201 - 100, isSpared: m.lacksSpared}
+	m.lacksSpared = false
 	m.slots = append(m.slots, s)
 	m.counts[Dialling]++
 	m.emit(Effect{Kind: Dial, Slot: s})
@@ -83,6 +87,7 @@ func (m *Machine) dialFailed(now monotime.Time, s *Slot, a Answer) {
 
 // tick refuses waiters whose time is over, closes backends that were idle or alive too long, and retries connects.
 func (m *Machine) tick(now monotime.Time) {
+	m.lacksSpared = false // The pool gives up on a backend for which it has got no permit.
 	for w := m.waiters.first; w != nil; {
 		next := w.next
 		if w.Deadline != 0 && now >= w.Deadline {

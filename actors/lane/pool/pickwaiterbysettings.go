@@ -24,11 +24,11 @@ func takeNextWaiter(m *Machine, now monotime.Time, s *Slot) *Waiter {
 		}
 	}
 	first := m.waiters.first
-	if first.Settings == s.settings || m.cfg.Sessions {
+	if s.suits(first) || m.cfg.Sessions {
 		return m.waiters.pop()
 	}
 	for w, passed := first, 0; w != nil && passed <= MaxTimesOvertaken; w, passed = w.next, passed+1 {
-		if w.Settings == s.settings && s.settings != (SettingsKey{}) {
+		if s.suits(w) && s.settings != (SettingsKey{}) {
 			for ; first != w; first = first.next {
 				first.overtaken++
 			}
@@ -41,3 +41,5 @@ func takeNextWaiter(m *Machine, now monotime.Time, s *Slot) *Waiter {
 	}
 	return m.waiters.pop()
 }
+
+func (s *Slot) suits(w *Waiter) bool { return w.Settings == s.settings && w.WantsSpared == s.isSpared }

@@ -36,6 +36,8 @@ type Waiter struct {
 	Prefers uint64
 	// Settings are those that it will give its backend.
 	Settings SettingsKey
+	// WantsSpared is explained in spared_backends.go.
+	WantsSpared bool
 
 	prev, next *Waiter
 	queued     bool
@@ -74,6 +76,7 @@ type Slot struct {
 	index     int           // in Machine.slots
 	settings  SettingsKey   // of its last waiter
 	isExtra   bool
+	isSpared  bool
 }
 
 // State of the backend.
@@ -141,6 +144,9 @@ type Machine struct {
 	lastLife monotime.Time // last close for age
 	seq      int64
 	effects  []Effect
+
+	// lacksSpared makes the pool open one more backend, until the next tick.
+	lacksSpared bool
 }
 
 // New makes an empty lane.

@@ -107,7 +107,7 @@ func (m *Machine) checkout(now monotime.Time, w *Waiter) {
 		m.serve(now)
 		return
 	}
-	m.grant(now, m.popIdle(w.Prefers), w)
+	m.grant(now, m.popIdle(w), w)
 	if !m.isSettled() {
 		m.serve(now)
 	}
@@ -117,7 +117,7 @@ func (m *Machine) checkout(now monotime.Time, w *Waiter) {
 func (m *Machine) serve(now monotime.Time) {
 	for m.waiters.n > 0 && len(m.idle) > 0 && !m.paused {
 		w := m.waiters.pop()
-		m.grant(now, m.popIdle(w.Prefers), w)
+		m.grant(now, m.popIdle(w), w)
 	}
 	if !m.isSettled() {
 		m.dial(now)
@@ -127,27 +127,24 @@ func (m *Machine) serve(now monotime.Time) {
 
 // isSettled reports whether nobody waits, and there is neither a backend to open nor a permit to return.
 func (m *Machine) isSettled() bool {
-	return m.waiters.n == 0 && m.permits == len(m.slots) && len(m.slots)-m.counts[Closing] >= max(m.warm, m.cfg.MinSize)
+	hasEnough := !m.lacksSpared && len(m.slots)-m.counts[Closing] >= max(m.warm, m.cfg.MinSize)
+	return m.waiters.n == 0 && m.permits == len(m.slots) && hasEnough
 }
 
-func (m *Machine) popIdle(preferred uint64) *Slot {
+func (m *Machine) popIdle(w *Waiter) *Slot {
 	if m.cfg.RoundRobin {
 		s := m.idle[0]
 		m.idle = append(m.idle[:0], m.idle[1:]...)
 		return s
 	}
-	for i := len(m.idle) - 1; preferred != 0 && i >= 0; i-- {
-		if s := m.idle[i]; s.ID == preferred {
-			m.idle = append(m.idle[:i], m.idle[i+1:]...)
-			return s
-		}
-	}
-	s := m.idle[len(m.idle)-1]
-	m.idle = m.idle[:len(m.idle)-1]
+	i := m.idleIndexFor(w)
+	s := m.idle[i]
+	m.idle = append(m.idle[:i], m.idle[i+1:]...)
 	return s
 }
 
 func (m *Machine) grant(now monotime.Time, s *Slot, w *Waiter) {
+	m.noteKindOfWaiter(s, w)
 	s.settings = w.Settings
 	m.enter(s, Leased, now)
 	m.emit(Effect{Kind: Grant, Slot: s, Waiter: w})

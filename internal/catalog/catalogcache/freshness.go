@@ -39,6 +39,9 @@ type Watch struct {
 	// SequenceDiscards says, for each catalog.SideEffects.SequenceKey, whether to discard other clients' sequence values before such a
 	// call of nextval(), because a call of currval() or lastval() tends to follow.
 	SequenceDiscards Precautions
+	// SettingAvoidance says, for each custom setting, whether a transaction block should avoid the connections that have it, because a
+	// later statement tends to test it.
+	SettingAvoidance Precautions
 	// FormatSettingsVary is set once a transaction has set TimeZone or a similar setting, and has then run code with the effect
 	// catalog.PlanDependsOnFormats. From then on, no client inherits such plans from another.
 	FormatSettingsVary atomic.Bool

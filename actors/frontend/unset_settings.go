@@ -1,0 +1,107 @@
+package frontend
+
+import (
+	"slices"
+
+	"fencepost/actors/backend"
+	"fencepost/actors/frontend/relay"
+	"fencepost/actors/frontend/shared"
+	"fencepost/actors/lane"
+	"fencepost/actors/lane/pool"
+	"fencepost/internal/eventloop"
+	"fencepost/internal/request"
+	"fencepost/internal/sqltext"
+)
+
+// This file keeps a client off the connections on which other clients have created a custom setting, if the client has never set it and
+// runs code that tells NULL from an empty string (relay/unset_settings.go).
+
+// settingToAvoid returns a custom setting that b has and the client lacks, and that the requests in p test, or "". If a transaction block
+// goes on after them, a setting that they do not use may count too, because a later test could not change the connection. isGuess says so.
+func (f *Frontend) settingToAvoid(b *backend.Backend, p []byte, inTransaction bool) (name string, isGuess bool) {
+	for _, candidate := range b.Session.CustomSettings() {
+		if f.session.HasCustomSetting(candidate) {
+			continue
+		}
+		switch use, staysOpen := f.firstSettingUse(candidate, p, inTransaction); {
+		case use == relay.TestsSetting:
+			return candidate, false
+		case use == relay.NoSettingUse && staysOpen && f.expectsTestOf(candidate):
+			name = candidate
+		}
+	}
+	return name, name != ""
+}
+
+// firstSettingUse returns what the requests in p do first with a custom setting. staysOpen says that they run a statement in a transaction
+// block that may go on. A lone BEGIN does not count, because the connection can still be changed after it.
+func (f *Frontend) firstSettingUse(name string, p []byte, inTransaction bool) (use relay.SettingUse, staysOpen bool) {
+	for len(p) > 0 {
+		next := f.Reader.Read(p, f.session.PreparedLookup(), nil)
+		if use := relay.FirstSettingUse(name, next, p, f.latestCatalog()); use != relay.NoSettingUse {
+			return use, false
+		}
+		for _, s := range next.Statements {
+			inTransaction = inTransaction || s.MayOpenTransaction()
+			ends := s.Facts.Kind == sqltext.KindCommit || s.Facts.Kind == sqltext.KindRollback || s.Facts.Has(sqltext.FinishesByEndingTxn)
+			inTransaction = inTransaction && !ends
+			staysOpen = inTransaction && (staysOpen || !request.OnlyControlsTransaction(s.Facts))
+		}
+		if !next.IsComplete() {
+			break
+		}
+		p = p[next.Len:]
+	}
+	return relay.NoSettingUse, staysOpen
+}
+
+func (f *Frontend) expectsTestOf(name string) bool {
+	own := &f.session.CustomSettings
+	if own.Guessed == name || own.TestedTooLate.Has(name) {
+		return true
+	}
+	return slices.Contains(f.latestCatalog().SettingsTested(), name) && f.Route.CatalogWatch.SettingAvoidance.IsAdvised(relay.SettingKey(name))
+}
+
+// tryAvoidCustomSetting declines a connection that has a setting to avoid, and reports whether it has done so. The first time, the client
+// asks again for one of the connections that the pool keeps for such clients. After that, the connection is replaced.
+func (f *Frontend) tryAvoidCustomSetting(b *backend.Backend, owner *eventloop.ActorAddress) bool {
+	if f.Mode == shared.SessionMode || !f.isAtOrdinaryWork() {
+		return false
+	}
+	name, isGuess := f.settingToAvoid(b, f.Conn.Stashed(), f.opening != nil)
+	if name == "" {
+		return false
+	}
+	own, a := &f.session.CustomSettings, f.attempt
+	if isGuess {
+		own.Guessed = name
+	}
+	own.AvoidsThoseOfOthers = true
+	if a.WantsSpared || a.Clearance != nil {
+		owner.Send(f.Root, &lane.Spoiled{Backend: b, Checkout: &a.Checkout})
+		return true
+	}
+	owner.Send(f.Root, &lane.Checkin{Backend: b, Condition: pool.Clean, Unused: true})
+	f.req++
+	a.Req = f.req
+	a.WantsSpared = true
+	f.lane.Send(f.Root, &a.Checkout)
+	return true
+}
+
+// tryMoveForCustomSetting ends the lease if the request p follows a lone BEGIN, and needs a connection without one of the present one's
+// settings. It reports whether it has done so.
+func (f *Frontend) tryMoveForCustomSetting(p []byte) bool {
+	l := f.lease
+	const longestBegin = 512
+	if l.BytesSent > longestBegin || !f.mayMoveAfterBegin() {
+		return false
+	}
+	if name, _ := f.settingToAvoid(l.Backend, p, true); name == "" || f.loneBeginSQL() == nil {
+		return false
+	}
+	f.session.CustomSettings.AvoidsThoseOfOthers = true
+	f.moveAfterBegin(p, pool.Dirty)
+	return true
+}

@@ -1,0 +1,91 @@
+package sessions
+
+import (
+	"fmt"
+	"testing"
+
+	. "fencepost/test/e2e"
+)
+
+const (
+	insertAudit = "INSERT INTO audit DEFAULT VALUES RETURNING actor"
+	setActor    = "SELECT set_config('app.actor', 'alice', true)"
+)
+
+func startActorLab(t *testing.T, version string, poolSize int) *Lab {
+	l := NewLab(t, version, fmt.Sprint("default_pool_size = ", poolSize), CatalogStaysKnown)
+	l.SQL(`CREATE TABLE audit (actor text DEFAULT coalesce(current_setting('app.actor', true), 'system'));
+		CREATE TABLE lenient (actor text DEFAULT coalesce(nullif(current_setting('request.sub', true), ''), 'anon'));
+		CREATE FUNCTION is_anonymous() RETURNS bool LANGUAGE plpgsql AS $$BEGIN RETURN current_setting('app.actor', true) IS NULL; END$$;
+		CREATE FUNCTION act() RETURNS text LANGUAGE sql AS $$` + setActor + `$$;
+		CREATE FUNCTION uid() RETURNS text LANGUAGE sql AS $$SELECT nullif(current_setting('request.sub', true), '')$$;
+		GRANT ALL ON audit, lenient TO PUBLIC`)
+	c := MustLogin(t, l.Transaction())
+	l.KnowsCatalog(c)
+	c.Terminate()
+	return l
+}
+
+func TestSettingThatAClientNeverSetIsNull(t *testing.T) {
+	t.Parallel()
+	for _, version := range Versions(t, "12", "", "18", "19") {
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			l := startActorLab(t, version, 1)
+			direct, setter, reader := MustLogin(t, l.Direct()), MustLogin(t, l.Transaction()), MustLogin(t, l.Transaction())
+			for _, c := range []struct {
+				sets  string
+				reads []string
+			}{
+				{setActor, []string{insertAudit}},
+				{"BEGIN; SET LOCAL app.actor = 'alice'; COMMIT", []string{"SELECT current_setting('app.actor', true)"}},
+				{"SELECT act()", []string{"SELECT is_anonymous()"}},
+				{setActor, []string{"BEGIN", insertAudit, "COMMIT"}},
+				{setActor, []string{"BEGIN ISOLATION LEVEL SERIALIZABLE", "SHOW transaction_isolation", insertAudit, "COMMIT"}},
+				{"SET app.actor = 'alice'", []string{"SHOW app.actor"}},
+				{"SELECT 1", []string{insertAudit}},
+			} {
+				setter.Does(t, c.sets)
+				for _, sql := range c.reads {
+					want, err := direct.Exchange(1, Script(Run(sql), Sync)...)
+					Must(t, err)
+					reader.Says(t, want, Script(Run(sql), Sync)...)
+				}
+			}
+		})
+	}
+}
+
+func TestUnsetSettingsCostNoLoginPerRequest(t *testing.T) {
+	t.Parallel()
+	// countProcesses runs each request ten times, on a client connection of its own.
+	countProcesses := func(l *Lab, requests ...[]string) int {
+		processes := map[string]bool{}
+		for range 10 {
+			for _, request := range requests {
+				c := MustLogin(t, l.Transaction())
+				c.Does(t, "BEGIN")
+				c.Does(t, request...)
+				pid, err := c.Query("SELECT pg_backend_pid()")
+				Must(t, err)
+				processes[pid] = true
+				c.Does(t, "COMMIT")
+				c.Terminate()
+			}
+		}
+		return len(processes)
+	}
+	l := startActorLab(t, "", 1)
+	readsLeniently := []string{"SELECT uid(), coalesce(current_setting('request.sub', true), '')", "INSERT INTO lenient DEFAULT VALUES"}
+	Same(t, "processes for lenient reads", countProcesses(l, []string{"SELECT set_config('request.sub', 'alice', true)"}, readsLeniently), 1)
+	Same(t, "processes for clients that all set it", countProcesses(l, []string{setActor, insertAudit}), 1)
+	if n := countProcesses(l, []string{"SELECT 1", setActor, insertAudit}); n > 1 {
+		t.Errorf("clients that set it late have used %d processes", n)
+	}
+
+	l = startActorLab(t, "", 4)
+	if n := countProcesses(l, []string{setActor, insertAudit}, []string{insertAudit}); n > 5 {
+		t.Errorf("clients of both kinds have used %d processes", n)
+	}
+	Same(t, "the actors", l.Value("SELECT string_agg(DISTINCT actor, ',') FROM audit"), "alice,system")
+}
