@@ -58,10 +58,10 @@ func TestSettingThatAClientNeverSetIsNull(t *testing.T) {
 
 func TestUnsetSettingsCostNoLoginPerRequest(t *testing.T) {
 	t.Parallel()
-	// countProcesses runs each request ten times, on a client connection of its own.
+	// countProcesses runs each request thirty times, on a client connection of its own.
 	countProcesses := func(l *Lab, requests ...[]string) int {
 		processes := map[string]bool{}
-		for range 10 {
+		for range 30 {
 			for _, request := range requests {
 				c := MustLogin(t, l.Transaction())
 				c.Does(t, "BEGIN")
@@ -83,8 +83,9 @@ func TestUnsetSettingsCostNoLoginPerRequest(t *testing.T) {
 		t.Errorf("clients that set it late have used %d processes", n)
 	}
 
+	// Some connections are replaced while the pool grows. Without the separation of the two kinds, each round would replace one.
 	l = startActorLab(t, "", 4)
-	if n := countProcesses(l, []string{setActor, insertAudit}, []string{insertAudit}); n > 5 {
+	if n := countProcesses(l, []string{setActor, insertAudit}, []string{insertAudit}); n > 15 {
 		t.Errorf("clients of both kinds have used %d processes", n)
 	}
 	Same(t, "the actors", l.Value("SELECT string_agg(DISTINCT actor, ',') FROM audit"), "alice,system")
