@@ -20,7 +20,7 @@ import (
 // goes on after them, a setting that they do not use may count too, because a later test could not change the connection. isGuess says so.
 func (f *Frontend) settingToAvoid(b *backend.Backend, p []byte, inTransaction bool) (name string, isGuess bool) {
 	for _, candidate := range b.Session.CustomSettings() {
-		if f.session.HasCustomSetting(candidate) {
+		if f.session.HasCustomSetting(candidate) || f.mayHaveUnsavedValue(b, candidate) {
 			continue
 		}
 		switch use, staysOpen := f.firstSettingUse(candidate, p, inTransaction); {
@@ -31,6 +31,14 @@ func (f *Frontend) settingToAvoid(b *backend.Backend, p []byte, inTransaction bo
 		}
 	}
 	return name, name != ""
+}
+
+// mayHaveUnsavedValue reports whether the client's opaque code may have left a value on b under a name for which no inspection has asked.
+func (f *Frontend) mayHaveUnsavedValue(b *backend.Backend, name string) bool {
+	if !f.session.CustomSettings.HasRunOpaqueCode || !f.session.WasLastUserOf(&f.Client, b) {
+		return false
+	}
+	return !slices.Contains(f.Route.CatalogWatchFor(b).CustomSettingNames(), name)
 }
 
 // firstSettingUse returns what the requests in p do first with a custom setting. staysOpen says that they run a statement in a transaction

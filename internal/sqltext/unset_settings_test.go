@@ -20,7 +20,7 @@ func TestSettingsTestedAndCreated(t *testing.T) {
 		{"SET LOCAL work_mem = '1MB'", "", ""},
 	} {
 		var got SessionReport
-		if report := Analyze([]byte(c.sql)).Session; report != nil {
+		if report := Analyze([]byte(c.sql), nil).Session; report != nil {
 			got = *report
 		}
 		if got.SettingsTested != c.tested || got.SettingsCreated != c.created {

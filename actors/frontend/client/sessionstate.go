@@ -60,7 +60,7 @@ type SessionState struct {
 	FirstNextvalSource uint32
 	// NextvalWasAmongOthers is set if that call has run on a connection with other clients' values, until the client asks for its own.
 	NextvalWasAmongOthers bool
-	// AsksForSequenceValues is set when the client may have called currval() or lastval(), until it calls nextval() in a lease without asking.
+	// AsksForSequenceValues is set if the client may have called currval() or lastval() in its last lease.
 	AsksForSequenceValues bool
 
 	// Pins are the reasons why the client keeps its server connection between transactions.
@@ -88,6 +88,8 @@ type CustomSettings struct {
 	Created, TestedTooLate state.SettingNames
 	// Guessed is the setting for which the present transaction has avoided a connection, until a statement tests it.
 	Guessed string
+	// HasRunOpaqueCode is set once the client has run code that may have set any name.
+	HasRunOpaqueCode bool
 	// AvoidsThoseOfOthers is set once the client has declined a connection for such a setting, until it creates a new one itself.
 	AvoidsThoseOfOthers bool
 }

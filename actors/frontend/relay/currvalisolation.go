@@ -145,9 +145,12 @@ func (l *Lease) noteOrderOfSequenceCalls(effects *catalog.SideEffects) {
 
 // noteUnreadSequenceValues is called at the end of a lease. It learns from a call of nextval() whose value was not read.
 func (l *Lease) noteUnreadSequenceValues() {
-	if l.sequences.hasCalledNextval && !l.sequences.mayHaveRead {
+	if l.sequences.mayHaveRead {
+		return
+	}
+	l.Session.AsksForSequenceValues = false
+	if l.sequences.hasCalledNextval {
 		l.Route.CatalogWatch.SequenceDiscards.NoteNeedless(l.Session.FirstNextvalSource)
-		l.Session.AsksForSequenceValues = false
 	}
 }
 

@@ -24,6 +24,9 @@ func (l *Lease) noteSettingUses(report *sqltext.SessionReport, flags catalog.Eff
 			l.noteSettingTested(word)
 		}
 	}
+	if flags&catalog.RunsOpaqueCode != 0 {
+		l.Session.CustomSettings.HasRunOpaqueCode = true
+	}
 	if flags&catalog.CreatesSetting != 0 {
 		for _, name := range l.CatalogWatch().LatestCatalog().SettingsCreated() {
 			l.noteSettingCreated(name)

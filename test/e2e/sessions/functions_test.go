@@ -45,7 +45,7 @@ func TestFunctionsAndSettings(t *testing.T) {
 		Same(t, "questions", questions(), asked)
 		l.SQL(`CREATE OR REPLACE FUNCTION harmless() RETURNS int LANGUAGE plpgsql AS $$BEGIN SET app.tenant = 9; SET app.other = 9; RETURN 1; END$$`)
 		a.Does(t, "SELECT harmless()")
-		b.Asks(t, "SELECT current_setting('app.tenant') || current_setting('app.other')", "2")
+		b.Asks(t, "SELECT concat(current_setting('app.tenant'), current_setting('app.other', true))", "2")
 
 		// A privileged setting that was set back is nothing to carry; one that stays, and one under a computed name, keep their connection.
 		a.Does(t, "SELECT quietly(true)")
