@@ -34,7 +34,7 @@ func TestScripts(t *testing.T) {
 				sql = strings.NewReplacer(`\n`, "\n", `\x80`, "\x80").Replace(sql)
 				f := Analyze([]byte(sql+"\x00"), nil)
 				r := f.Session
-				if r == nil {
+				if r == nil || r.SettingsCreated != "" && f.IsSessionNeutral() {
 					out.WriteString("-\n")
 					continue
 				}
