@@ -115,7 +115,7 @@ func TestSpellingsOfSetConfig(t *testing.T) {
 				"'Yes'": true, "'t'::boolean": true, "(true)": true, "CAST(1 AS bool)": true, "bool '1'": true} {
 				sql := fmt.Sprintf("SELECT %s(%s, lower(ARRAY[a, b]::text), %s)", function, name, last)
 				r := Analyze([]byte(sql), nil).Session
-				if local != (r == nil) || r != nil && (r.Effects != ChangesSettings || !slices.Equal(r.SettingNames, []string{"app.x"})) {
+				if local != (r == nil || r.isNeutral()) || r != nil && !r.isNeutral() && (r.Effects != ChangesSettings || !slices.Equal(r.SettingNames, []string{"app.x"})) {
 					t.Errorf("%s: %+v", sql, r)
 				}
 			}
