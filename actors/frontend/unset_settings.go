@@ -71,9 +71,8 @@ func (f *Frontend) expectsTestOf(name string) bool {
 	return slices.Contains(f.latestCatalog().SettingsTested(), name) && f.Route.CatalogWatch.SettingAvoidance.IsAdvised(relay.SettingKey(name))
 }
 
-// tryAvoidCustomSetting declines a connection that has a setting to avoid, and reports whether it has done so. The first time, the client
-// asks again for one of the connections that the pool keeps for such clients. After that, the connection is replaced.
-func (f *Frontend) tryAvoidCustomSetting(b *backend.Backend, owner *eventloop.ActorAddress) bool {
+// declinesForCustomSetting reports whether a granted connection has a setting that the stashed requests must avoid, and remembers that.
+func (f *Frontend) declinesForCustomSetting(b *backend.Backend) bool {
 	if f.Mode == shared.SessionMode || !f.isAtOrdinaryWork() {
 		return false
 	}
@@ -81,21 +80,22 @@ func (f *Frontend) tryAvoidCustomSetting(b *backend.Backend, owner *eventloop.Ac
 	if name == "" {
 		return false
 	}
-	own, a := &f.session.CustomSettings, f.attempt
+	own := &f.session.CustomSettings
 	if isGuess {
 		own.Guessed = name
 	}
 	own.AvoidsThoseOfOthers = true
-	if a.WantsSpared || a.Clearance != nil {
-		owner.Send(f.Root, &lane.Spoiled{Backend: b, Checkout: &a.Checkout})
-		return true
-	}
+	return true
+}
+
+// checkOutSparedInstead gives b back, and asks for one of the connections that the pool keeps for clients which have declined one.
+func (f *Frontend) checkOutSparedInstead(b *backend.Backend, owner *eventloop.ActorAddress) {
+	a := f.attempt
 	owner.Send(f.Root, &lane.Checkin{Backend: b, Condition: pool.Clean, Unused: true})
 	f.req++
 	a.Req = f.req
 	a.WantsSpared = true
 	f.lane.Send(f.Root, &a.Checkout)
-	return true
 }
 
 // tryMoveForCustomSetting ends the lease if the request p follows a lone BEGIN, and needs a connection without one of the present one's
