@@ -167,7 +167,7 @@ func (b *Backend) bindToLoop() {
 		Session:      &b.Session,
 		Receipts:     &b.Receipts,
 	})
-	b.Guard.Clock = b.clock
+	b.Guard.Bind(b.clock)
 	b.alarm.Fire = func() { b.mb.Run(b.wakeHolder) }
 	b.inUse.Fire = b.markUnusedIfIdle
 }

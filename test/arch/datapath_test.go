@@ -56,7 +56,7 @@ func checkBackendFields(s source) (problems []string) {
 	if !strings.HasPrefix(s.dir(), "actors/backend") {
 		return nil
 	}
-	parts := []string{"State", "Cleaner", "CancelSender", "Exchanger"}
+	parts := []string{"State", "Cleaner", "CancelSender", "Exchanger", "Guard"}
 	ast.Inspect(s.ast, func(n ast.Node) bool {
 		spec, ok := n.(*ast.TypeSpec)
 		if !ok || spec.Name.Name != "Backend" && !slices.Contains(parts, spec.Name.Name) {

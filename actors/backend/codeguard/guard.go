@@ -36,10 +36,9 @@ const (
 // Clock gives the time of the connection's event loop.
 type Clock interface{ Now() monotime.Time }
 
-// Guard is the guard of one server connection. The zero value is a guard that does not work.
+// Guard is the guard of one server connection. Bind must be called first. It does not work before Start.
 type Guard struct {
-	// Clock must be set before any method is called.
-	Clock Clock
+	clock Clock
 
 	works         bool
 	flushInterval time.Duration
@@ -80,6 +79,9 @@ func parseCounts(columns [][]byte) (found counts, hasChanged bool) {
 	return counts{checksums: number(0), commonLoads: number(1), rareLoads: number(2)}, number(3) != number(6)
 }
 
+// Bind gives the guard its clock. It is called again when an idle connection has moved to another event loop.
+func (g *Guard) Bind(clock Clock) { g.clock = clock }
+
 // Start takes the rows of LoginQuery. pid and majorVersion are as the server has reported them at the login. The guard does not work if
 // rows are missing, or if another proxy can give this connection to other processes.
 func (g *Guard) Start(rows [][][]byte, pid uint32, majorVersion int) {
@@ -92,7 +94,7 @@ func (g *Guard) Start(rows [][][]byte, pid uint32, majorVersion int) {
 	if majorVersion < 15 {
 		g.flushInterval = flushIntervalBefore15
 	}
-	g.flushedAt = g.Clock.Now() // A process flushes its counts at the end of its login.
+	g.flushedAt = g.clock.Now() // A process flushes its counts at the end of its login.
 	g.checksum = rows[1][0]
 	g.last, _ = parseCounts(rows[2])
 	g.assumeNewCode() // A process hears of no change from before its login.
@@ -137,7 +139,7 @@ func (g *Guard) AppendRun(out []byte, options Options) []byte {
 		out = g.appendStatement(out, readCommittedStatement)
 	}
 	// The checksum travels along if it is likely to be needed, because it would otherwise cost a round trip.
-	expectsFlush := g.Clock.Now().Sub(g.flushedAt) >= g.flushInterval-flushLead
+	expectsFlush := g.clock.Now().Sub(g.flushedAt) >= g.flushInterval-flushLead
 	switch {
 	case !g.needsChecksum && !expectsFlush:
 	case options.HasDomains:
@@ -181,7 +183,7 @@ func (g *Guard) noteRow(body []byte) {
 		g.run.hasChecksum = true
 		if !bytes.Equal(columns[0], g.checksum) {
 			g.checksum = bytes.Clone(columns[0])
-			g.changedAt = g.Clock.Now()
+			g.changedAt = g.clock.Now()
 		}
 	}
 }
@@ -194,10 +196,10 @@ func (g *Guard) noteCounts(found counts, hasChanged bool) {
 	}
 	g.last = found
 	if found.checksums < expected.checksums {
-		g.flushedAt = g.Clock.Now()
+		g.flushedAt = g.clock.Now()
 	}
 	if hasChanged {
-		g.changedAt = g.Clock.Now()
+		g.changedAt = g.clock.Now()
 	}
 	mayBeFlushed := found.checksums != expected.checksums || found.checksums == 0
 	mayHaveRareLoad := g.needsChecksum || mayBeFlushed || found.rareLoads != expected.rareLoads
@@ -228,6 +230,6 @@ func (g *Guard) endRun() {
 }
 
 func (g *Guard) assumeNewCode() {
-	g.changedAt = g.Clock.Now()
+	g.changedAt = g.clock.Now()
 	g.loadedChangeAt = g.changedAt
 }

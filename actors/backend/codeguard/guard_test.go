@@ -30,7 +30,7 @@ type process struct {
 
 func startProcess(t *testing.T) *process {
 	p := &process{fixedClock: fixedClock{monotime.Time(time.Hour)}, counts: counts{checksums: 1}, checksum: "7"}
-	p.guard.Clock = p
+	p.guard.Bind(p)
 	p.guard.Start([][][]byte{{[]byte("42")}, {[]byte(p.checksum)}, p.countsRow()}, 42, 18)
 	if !p.guard.Works() || p.guard.CatalogNeededSince() != p.now {
 		t.Fatal("a new connection must need a catalog from after its login")
@@ -135,7 +135,7 @@ func TestFailures(t *testing.T) {
 }
 
 func TestGuardDoesNotWorkBehindAProxy(t *testing.T) {
-	g := Guard{Clock: new(fixedClock)}
+	g := Guard{clock: new(fixedClock)}
 	rows, _ := QuietRows(LoginQuery(false), 42, new(int))
 	if g.Start(rows, 43, 18); g.Works() {
 		t.Error("the guard works although the process ID differs")
