@@ -73,7 +73,7 @@ var rules = []rule{
 		}
 		return m
 	}},
-	{name: "the newest connection to an address is believed", only: "moved address", seed: 3, shows: "is not served", told: observing(func(_ *process, o *role.Observation) { o.Dialled = time.Time{} })},
+	{name: "the newest connection to an address is believed", only: "moved address", seed: 93, shows: "is not served", told: observing(func(_ *process, o *role.Observation) { o.Dialled = time.Time{} })},
 	{name: "a silent standby is left", only: "frozen standby", seed: 50, shows: "a read took", seen: func(v *shard.View) bool {
 		was := len(v.Silent) > 0 || v.Late
 		v.Silent, v.Late = nil, false
