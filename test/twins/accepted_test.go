@@ -99,12 +99,14 @@ func TestOnlyTheDocumentedResultIsAccepted(t *testing.T) {
 			emptyForNull,
 			Script{Pool: 1, Fresh: true, NewServerConnections: true, Logins: twoClients, Steps: []Step{
 				queries(0, `SET app.note = 'a'`),
+				queries(1, "BEGIN", "SELECT 1"), // The connection is chosen before the transaction's second statement.
 				queries(1, readUndeclared.sql),
+				queries(1, "COMMIT"),
 				queries(0, readUndeclared.sql),
 			}},
 			map[string]forgery{
-				"another client's value": forgeAnswer(1, 2),
-				"a lost value":           forgeAnswer(2, 1),
+				"another client's value": forgeAnswer(2, 4),
+				"a lost value":           forgeAnswer(4, 2),
 			},
 		},
 		"spelling of a list": {

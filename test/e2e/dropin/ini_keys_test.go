@@ -91,12 +91,14 @@ var iniKeys = []struct {
 	{"check", "default_pool_size=1\nserver_check_delay=0\nserver_check_query=SELECT set_config('a.n', concat(current_setting('a.n', true), 'x'), false)", func(t *testing.T, b *Bouncer) {
 		c := b.Client()
 		Await(t, "the check runs", func() bool { got, _ := c.Query("SELECT current_setting('a.n', true) LIKE 'x%'"); return got == "t" })
+		first, err := c.Query("SELECT pg_backend_pid()")
+		Must(t, err)
 		order(b, "SET server_check_query='SELECT 1/0'")
 		// A connection that is still busy with the end of the last transaction is known to be alive, and gets no check.
 		Await(t, "the client gets a new connection", func() bool {
-			got, err := c.Query("SELECT current_setting('a.n', true) IS NULL")
+			pid, err := c.Query("SELECT pg_backend_pid()")
 			Must(t, err)
-			return got == "t"
+			return pid != first
 		})
 		b.Logs("server_check_query failed")
 	}},

@@ -144,7 +144,9 @@ func TestQuickTransactionsThroughAFailover(t *testing.T) {
 	Await(t, "one waiter has the row, and the other waits for it", func() bool { return g.Backends("wait_event_type = 'Lock'") == 1 })
 	g.quickClientsPass(t)
 	for _, row := range g.Rows("SHOW SERVERS") {
-		Same(t, "a connection's server", row["addr"]+":"+row["port"], g.Node.Addr())
+		if isConnected := row["state"] != "new"; isConnected {
+			Same(t, "a connection's server", row["addr"]+":"+row["port"], g.Node.Addr())
+		}
 	}
 	for _, c := range g.waiters {
 		Must(t, c.Send(Query("COMMIT")))
