@@ -46,9 +46,13 @@ func (l guardLab) trustsCatalog() {
 // migrate runs DDL through Fencepost, and leaves the server process with warm caches and Fencepost with a current catalog.
 func (l guardLab) migrate(ddl string) {
 	MustLogin(l.T, l.Mode("statement"), "user", "postgres").Does(l.T, ddl)
-	l.owner.Does(l.T, "SELECT enter(), enter_pair((1, 2)), harmless(), 1::entering, (1, 2)::pair::text", "INSERT INTO loose VALUES (1)",
-		insertRow, "INSERT INTO parted VALUES (1)", "TABLE v", "RESET app.tenant")
+	// The owner must not have had the setting, because Fencepost would then reset it for the other client in any case.
+	warmer := MustLogin(l.T, l.Transaction())
+	warmer.Does(l.T, "SELECT enter(), enter_pair((1, 2)), harmless(), 1::entering, (1, 2)::pair::text", "INSERT INTO loose VALUES (1)",
+		insertRow, "INSERT INTO parted VALUES (1)", "TABLE v")
+	warmer.Terminate()
 	l.trustsCatalog()
+	l.other.Does(l.T, "SELECT 1") // This uses up the reset that is due for the statements so far.
 }
 
 var newCodeKinds = []struct{ name, ddl, statement, undo string }{
@@ -79,6 +83,7 @@ func TestNewCodeLeaksNothing(t *testing.T) {
 			l := startGuardLab(t, version)
 			undo := "SELECT 1"
 			for i, kind := range newCodeKinds {
+				l.owner = MustLogin(t, l.Transaction())
 				l.migrate(undo + "; CREATE OR REPLACE VIEW migrated AS SELECT 1")
 				l.SQL(kind.ddl)
 				direct := MustLogin(t, l.Direct())
@@ -135,9 +140,10 @@ func TestNewCodeRunsAgainBeforeTheCatalogIsRead(t *testing.T) {
 	l.SQL(newCodeKinds[0].ddl)
 	MustLogin(t, l.Direct(), "user", "postgres").Does(t, "BEGIN", blockCatalogReads)
 	for range 3 {
-		l.owner.Does(t, "RESET app.tenant", insertRow)
+		c := MustLogin(t, l.Transaction())
+		c.Does(t, insertRow)
 		l.other.Asks(t, ShowTenant, ".")
-		l.owner.Asks(t, ShowTenant, "acme.")
+		c.Asks(t, ShowTenant, "acme.")
 	}
 }
 
