@@ -32,8 +32,8 @@ func (b *Backend) CatalogNeed() catalogcache.Need {
 	return catalogcache.Need{Host: b.Host(), Since: b.Guard.CatalogNeededSince()}
 }
 
-// MayHaveUnnoticedHiddenState reports whether the connection is older than code that leaves hidden state was known to w, and has served
-// other clients than the given one.
+// MayHaveUnnoticedHiddenState reports whether another client than the given one may have left hidden state through code that w has found
+// only after the connection was opened.
 func (b *Backend) MayHaveUnnoticedHiddenState(w *catalogcache.Watch, client uint64) bool {
 	return b.opened < w.HiddenStateFoundAt() && b.Session.HasServedOthersThan(client)
 }

@@ -111,7 +111,7 @@ type Login struct {
 	// GuardRows are the rows of codeguard.LoginQuery, if Target.IsGuarded is set.
 	GuardRows [][][]byte
 
-	// ClientSettings are those of the Target, unless the server has refused them.
+	// ClientSettings are the clients' settings in the startup packet. They equal Target.ClientSettings, unless the server has refused them.
 	ClientSettings state.Settings
 	// Serializable says that the session's transactions were SERIALIZABLE by default at login, which a standby refuses.
 	Serializable bool

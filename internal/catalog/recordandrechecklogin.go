@@ -249,7 +249,8 @@ func (l *LoginState) PassesRecheck(rows [][][]byte, trip RoundTrip) bool {
 	now := ParseLoginState(rows, trip)
 	beginsAlike := now.settingsDigest == l.settingsDigest && now.permittedDefaultRoles == l.permittedDefaultRoles
 	hasSameExtensions := now.HasFDW == l.HasFDW && now.HasDblink == l.HasDblink
-	return !slices.ContainsFunc(rows, fails) && beginsAlike && hasSameExtensions && l.ServerEnv.isUnchangedIn(&now.ServerEnv)
+	isSameServer := hasSameExtensions && l.ServerEnv.isUnchangedIn(&now.ServerEnv)
+	return !slices.ContainsFunc(rows, fails) && beginsAlike && isSameServer
 }
 
 // HasStaleDefaults reports whether the role's default settings or the login triggers differ between this login and a

@@ -24,7 +24,8 @@ type trailer struct {
 // begins.
 func (c *Conversation) EndsWithRequest() bool {
 	isUncertain := c.hasLostTrack || c.copying != noCopy || c.MaySendExtraReadyForQuery()
-	return !isUncertain && !c.NeedsSync() && !c.pending.isEmpty() && endsRequest(c.pending.last().Type)
+	awaitsReady := !c.pending.isEmpty() && endsRequest(c.pending.last().Type)
+	return awaitsReady && !isUncertain && !c.NeedsSync()
 }
 
 // NoteSentTrailer records a trailer. Either EndsWithRequest or IsBetweenRequests must be true, and no pending message may begin a COPY.

@@ -80,8 +80,8 @@ func stable(body string) string {
 	return `CREATE OR REPLACE FUNCTION common.peek() RETURNS text STABLE LANGUAGE plpgsql AS $f$BEGIN RETURN (` + body + `); END$f$`
 }
 
-// hiding has what a standby would answer otherwise without an error, behind a view, a function and a policy. docs/limits.md allows
-// the standby's answers if such DDL bypasses Fencepost.
+// hiding puts calls behind a view, a function and a policy. A standby would answer these calls otherwise, and without an error.
+// docs/limits.md allows the standby's answers if such DDL bypasses Fencepost.
 var hiding = subject{
 	code:     true,
 	showsDDL: true,

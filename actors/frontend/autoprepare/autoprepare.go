@@ -127,7 +127,8 @@ func mayAutoPrepare(r *relay.ChunkForwarder, m request.Message) bool {
 	hasNoState := r.Session.Pins == 0 && r.Session.UninspectedChanges == nil
 	fitsJournal := len(r.Chunk) <= r.Route.Failover.MaxBytes && isWholeAndShort(m)
 	canBeRepeated := isSingleRead && hasNoState && fitsJournal
-	if !canBeRepeated || facts.Has(sqltext.SystemMentions) || r.Session.PreparedNames == nil || r.Route.MaxPacketSize > 0 {
+	needsChecks := facts.Has(sqltext.SystemMentions) || r.Route.MaxPacketSize > 0
+	if !canBeRepeated || needsChecks || r.Session.PreparedNames == nil {
 		return false
 	}
 	for _, feature := range r.Features {

@@ -9,7 +9,7 @@ import (
 // maxOwnProcesses bounds the IDs that are kept for one client. A client that asks for more is taken to know every ID.
 const maxOwnProcesses = 1024
 
-// KnownProcesses is what a client has learnt about server processes. A nil pointer stands for a client that has learnt nothing.
+// KnownProcesses records how a client has learnt the IDs of server processes. A nil pointer stands for a client that has learnt nothing.
 type KnownProcesses struct {
 	// own has the IDs that pg_backend_pid() has reported to the client, in ascending order.
 	own []uint32

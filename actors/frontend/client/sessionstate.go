@@ -83,8 +83,8 @@ type SessionState struct {
 
 // CustomSettings records which custom settings, such as app.actor, would exist in a client's direct session, and which it expects to lack.
 type CustomSettings struct {
-	// Created are those that the client's statements may have set. TestedTooLate are those that it has lacked, but has found on its
-	// connection in the middle of a transaction.
+	// Created names the settings that the client's statements may have set. TestedTooLate names the settings that the client has lacked,
+	// but has found on its connection in the middle of a transaction.
 	Created, TestedTooLate state.SettingNames
 	// Guessed is the setting for which the present transaction has avoided a connection, until a statement tests it.
 	Guessed string

@@ -58,7 +58,8 @@ func (r *ChunkForwarder) hideStaleSequenceValues(facts sqltext.Facts) *pgerr.Err
 	calls, server, effects := &r.sequences, r.Server, &r.SideEffects
 	isBind := r.message.Type == wire.MsgBind
 	calls.followsDiscard = isBind && calls.hasDiscardInBatch && calls.discardBatch == server.BatchNumber() && server.NeedsSync()
-	if calls.followsDiscard || !r.HasStaleSequenceValues() || server.SkipsUntilSync() || server.CopyingIn() {
+	willNotRun := server.SkipsUntilSync() || server.CopyingIn()
+	if calls.followsDiscard || !r.HasStaleSequenceValues() || willNotRun {
 		return nil
 	}
 	if !r.NeedsSequenceDiscard(effects) {

@@ -82,7 +82,7 @@ func (l *Lease) noteNeedlessSettingGuess() {
 // SettingKey returns the key of a custom setting in catalogcache.Watch.SettingAvoidance.
 func SettingKey(name string) uint32 { return uint32(sqltext.HashName(name)) }
 
-// SettingUse is what some requests do first with a custom setting.
+// SettingUse describes the first use of a custom setting in some requests.
 type SettingUse uint8
 
 // The values of SettingUse.
