@@ -32,6 +32,7 @@ func TestRefusedReloadIsAFinding(t *testing.T) {
 				fmt.Sprintf("auth_file = %q", files["users"]), fmt.Sprintf("auth_hba_file = %q", files["hba"]))...)
 			p := l.Pooler.Fencepost
 			p.Tolerate("reload failed", "a changed TLS file")
+			awaitNoFinding(t, l) // The ports open before the process has read all its files.
 			files["settings"] = p.File
 			sound := File(t, files[c.file])
 			switch c.file {
