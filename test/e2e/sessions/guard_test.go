@@ -18,8 +18,13 @@ type guardLab struct {
 	owner, other *Raw
 }
 
+var guardLabLines = []string{"default_pool_size = 1", CatalogStaysKnown, `lastval_wait = "0s"`}
+
 func startGuardLab(t *testing.T, version string, lines ...string) guardLab {
-	l := NewLab(t, version, append([]string{"default_pool_size = 1", CatalogStaysKnown, `lastval_wait = "0s"`}, lines...)...)
+	return fillGuardLab(t, NewLab(t, version, slices.Concat(guardLabLines, lines)...))
+}
+
+func fillGuardLab(t *testing.T, l *Lab) guardLab {
 	l.SQL(`CREATE DOMAIN amount AS int; CREATE TYPE pair AS (a int, b int);
 		CREATE TABLE t (n int, m int, a amount); INSERT INTO t VALUES (1);
 		CREATE TABLE parted (n int) PARTITION BY LIST (n); CREATE TABLE rest PARTITION OF parted DEFAULT;
@@ -237,11 +242,11 @@ func TestNewCodeWithoutTheGuard(t *testing.T) {
 	}
 }
 
-// Neither cold caches nor another session's temporary tables alone make a transaction expensive.
+// The server is the test's own, because a process that falls behind with the DDL of other databases empties its caches.
 func TestColdCachesCauseNoSessionCheck(t *testing.T) {
 	t.Parallel()
-	const tenants = 50
-	l := startGuardLab(t, "")
+	const tenants = 600
+	l := fillGuardLab(t, NewGroup(t, Front{Lines: guardLabLines, Conf: map[string]string{"autovacuum": "off"}}).Lab)
 	l.migrate(fmt.Sprintf(`DO $$BEGIN FOR i IN 1..%d LOOP
 		EXECUTE format('CREATE TYPE state%%s AS ENUM (''new''); CREATE TABLE orders%%1$s (s state%%1$s); GRANT ALL ON orders%%1$s TO PUBLIC', i);
 		END LOOP; END$$`, tenants))
@@ -251,8 +256,7 @@ func TestColdCachesCauseNoSessionCheck(t *testing.T) {
 	for i := range tenants {
 		l.owner.Does(t, fmt.Sprintf("SELECT * FROM orders%d WHERE s = 'new'", i+1))
 	}
-	// The caches of a server process are emptied if it falls behind with the changes of all databases.
-	if checks := inspections(l.Lab, l.owner) - before; checks > tenants/2 {
+	if checks := inspections(l.Lab, l.owner) - before; checks > tenants/10 {
 		t.Errorf("%d session checks for %d tenants", checks, tenants)
 	}
 }
