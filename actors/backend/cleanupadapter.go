@@ -15,10 +15,6 @@ func (b *Backend) startCleanup(order cleanup.Options) {
 	}
 	b.phase = cleaning
 	order.CloseAfterDrain = order.CloseAfterDrain || b.terminated || b.holding.mustClose
-	var hiddenStateCheck []string
-	if b.holding.needsHiddenStateCheck {
-		hiddenStateCheck = b.login.Origin.HiddenStateCheck()
-	}
 	b.Cleaner.Start(order, cleanup.ConnState{
 		Unanswered:               b.holding.abandonedRequests,
 		CancelsOnDisconnect:      b.deps.CancelVanished(),
@@ -27,7 +23,7 @@ func (b *Backend) startCleanup(order cleanup.Options) {
 		AnswerIsHeld:             b.holding.confirmation.isHeld,
 		ChecksBeforeCancel:       b.deps.Commits != nil,
 		HasSQLPreparedStatements: b.statements.SQLNames(),
-		HiddenStateCheck:         hiddenStateCheck,
+		HiddenStateCheck:         b.holding.hiddenStateCheck,
 		IsBehindPooler:           b.shadowed,
 	})
 }

@@ -73,8 +73,9 @@ type leaseState struct {
 	// abandonedRequests describes the requests that the holder has left unanswered, and trace is their trace context.
 	abandonedRequests cleanup.UnansweredRequests
 	trace             tracing.Context
-	// needsHiddenStateCheck and mustClose are as in StateLeftByHolder.
-	needsHiddenStateCheck, mustClose bool
+	// hiddenStateCheck and mustClose are as in StateLeftByHolder.
+	hiddenStateCheck []string
+	mustClose        bool
 	// inReadOnlyReplay keeps the result of ClientState.InReadOnlyReplay from the end of the lease.
 	inReadOnlyReplay bool
 }
@@ -91,8 +92,8 @@ type StateLeftByHolder struct {
 	Leftovers serversession.Leftovers
 	// NeedsReset says that the session has state beyond the settings that the backend tracks. The next cleanup resets the session.
 	NeedsReset bool
-	// NeedsHiddenStateCheck says that the session may have state which no reset removes. If a cleanup follows, it asks the server.
-	NeedsHiddenStateCheck bool
+	// HiddenStateCheck is set if the session may have state which no reset removes. If a cleanup follows, it runs these statements.
+	HiddenStateCheck []string
 	// MustClose says that a cleanup closes the connection, once the server has answered the holder's requests.
 	MustClose bool
 	// Unanswered describes the requests that the server is still working on, if there are any.
@@ -126,7 +127,7 @@ func (b *Backend) Holder() Holder {
 func (b *Backend) EndLease(leftovers StateLeftByHolder) {
 	b.Session.NoteLeftovers(leftovers.Leftovers, leftovers.NeedsReset)
 	b.holding.abandonedRequests = leftovers.Unanswered
-	b.holding.needsHiddenStateCheck = leftovers.NeedsHiddenStateCheck
+	b.holding.hiddenStateCheck = leftovers.HiddenStateCheck
 	b.holding.mustClose = leftovers.MustClose
 	if b.deps.Tracer != nil && b.conversation.PendingCount() > 0 {
 		b.holding.trace = b.traceParent()

@@ -61,7 +61,8 @@ func (f *Frontend) sendSettingsChange() {
 
 func (f *Frontend) neededSettingsChange() settingsync.Change {
 	c := settingsync.NeededChange(&f.lease.Lease, f.listening.ListenSQLForLease())
-	if c.LeftoversToRemove.Has(serversession.SequenceValues) && f.sequenceHold().MaySkipDiscardSequences(f.stashedRequest(), f.opening != nil) {
+	mayKeepValues := c.LeftoversToRemove.Has(serversession.SequenceValues) && f.Mode != shared.SessionMode
+	if mayKeepValues && f.sequenceHold().MayKeepCachedNumbers(f.stashedRequest(), f.opening != nil) {
 		c.LeftoversToRemove &^= serversession.SequenceValues
 	}
 	return c

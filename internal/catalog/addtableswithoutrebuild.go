@@ -34,6 +34,7 @@ func (c *Catalog) withNewTables(next *rowSnapshot, latest *fetchResponse) *Catal
 	}
 	sum.instanceID = new(byte)
 	sum.LoginSettingsDigest = latest.loginSettingsDigest
+	sum.latestWriter = latest.latestWriter
 	sum.snapshot = next
 	sum.customSettingsRead = next.customSettingsRead()
 	sum.settingUses = next.settingUses()

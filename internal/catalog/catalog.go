@@ -66,6 +66,8 @@ type Catalog struct {
 	// LoginSettingsDigest changes when an ALTER DATABASE … SET or ALTER ROLE … SET affects this database, and when the database's login
 	// triggers change.
 	LoginSettingsDigest string
+	// latestWriter is as in state.KnownCode.
+	latestWriter string
 
 	instanceID    InstanceID
 	snapshot      *rowSnapshot // lets the next Fetch get only the changed rows
@@ -100,7 +102,8 @@ type Catalog struct {
 }
 
 // InstanceID identifies a Catalog, so that a cached result can say which catalog it came from. Catalogs that Fetch returns have the same
-// InstanceID only if they differ in nothing but LoginSettingsDigest. Keeping an InstanceID does not keep the Catalog's memory alive.
+// InstanceID only if they differ in nothing but LoginSettingsDigest and latestWriter. Keeping an InstanceID does not keep the Catalog's
+// memory alive.
 type InstanceID *byte
 
 // HasDomains reports whether the database has a domain that is not built in. It is false for a nil Catalog.

@@ -52,11 +52,12 @@ func Fetch(server Querier, last *Catalog, o FetchOptions) (c *Catalog, serverTim
 	case err != nil:
 	case found != v.previous:
 		c, err = v.catalogOf(found, last)
-	case v.lastResponse.loginSettingsDigest == last.LoginSettingsDigest:
+	case last.hasServerInfoOf(v.lastResponse):
 		c = last
 	default:
 		c = new(*last)
 		c.LoginSettingsDigest = v.lastResponse.loginSettingsDigest
+		c.latestWriter = v.lastResponse.latestWriter
 	}
 	if !o.allowsBytes(c.MemoryBytes()) {
 		return nil, v.serverTime, ErrTooLarge
@@ -75,7 +76,12 @@ func IsUnchanged(server Querier, last *Catalog, o FetchOptions) (isUnchanged boo
 	if check.runQuery(server, fetchPrologue+pooledPrologue+serverInfoQuery+checksumQuery(allChunks, o)+fetchEpilogue) != nil {
 		return false, 0
 	}
-	return last.snapshot.matchesChecksums(check) && check.loginSettingsDigest == last.LoginSettingsDigest, check.serverTime
+	return last.snapshot.matchesChecksums(check) && last.hasServerInfoOf(check), check.serverTime
+}
+
+// hasServerInfoOf reports whether c agrees with the values of a response that no checksum covers.
+func (c *Catalog) hasServerInfoOf(r *fetchResponse) bool {
+	return c.LoginSettingsDigest == r.loginSettingsDigest && c.latestWriter == r.latestWriter
 }
 
 // canFetchIncrementally reports whether a Fetch with these options can get only the rows that have changed since c. c may be nil.

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+
+	"fencepost/internal/state"
 )
 
 // firstUserOID is PostgreSQL's FirstNormalObjectId. All objects with a lower OID were created by initdb.
@@ -89,7 +91,7 @@ const (
 const codeTextColumn = 7
 
 const serverInfoQuery = `SELECT 'F', current_setting('server_version_num'), ` + loginSettingsDigestSQL +
-	`, (1e6 * date_part('epoch', pg_postmaster_start_time()))::int8;`
+	`, (1e6 * date_part('epoch', pg_postmaster_start_time()))::int8, ` + state.LatestWriterSQL + `;`
 
 // commonRowsQuery returns the rows that belong to no catalogSection, such as languages, extensions, built-in functions and settings.
 var commonRowsQuery = `SELECT 'L', oid, ` + escapedSQL(`lanname`) + ` FROM pg_language;` +

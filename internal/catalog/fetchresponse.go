@@ -11,6 +11,7 @@ import (
 type fetchResponse struct {
 	server              serverProcess
 	loginSettingsDigest string
+	latestWriter        string
 	serverTime          time.Duration
 	// chunks has one entry for each checksum, sorted by ID. Only the chunks in selected are filled with rows.
 	chunks   []*rowChunk
@@ -57,6 +58,7 @@ func (a *fetchResponse) consumeRow(columns [][]byte) error {
 	case rowServerInfo:
 		a.server = serverProcess{version: r.oid(1), started: r.text(3)}
 		a.loginSettingsDigest = string(r.column(2))
+		a.latestWriter = string(r.column(4))
 	case rowChecksum:
 		a.chunks = append(a.chunks, &rowChunk{id: chunkID(r.oid(1)), checksum: r.text(2)})
 		a.chunkBytes += emptyChunkBytes

@@ -70,6 +70,7 @@ type pendingLink struct {
 func buildCatalog(s *rowSnapshot, latest *fetchResponse, expectedRelations int, o FetchOptions) (*Catalog, error) {
 	c := &Catalog{
 		LoginSettingsDigest: latest.loginSettingsDigest,
+		latestWriter:        latest.latestWriter,
 		instanceID:          new(byte),
 		snapshot:            s,
 		customSettingsRead:  s.customSettingsRead(),

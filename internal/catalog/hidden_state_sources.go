@@ -11,6 +11,9 @@ const (
 	extensionsQuery = `SELECT 'extensions', true, (SELECT extversion <> '1.0' AND has_schema_privilege(extnamespace, 'USAGE')` +
 		` FROM pg_extension WHERE extname = 'postgres_fdw'), EXISTS (SELECT FROM pg_extension WHERE extname = 'dblink'),` +
 		` ARRAY(SELECT oid FROM pg_extension);`
+	// readsCodeQuery returns true if the user may run the queries of a state.KnownCode.
+	readsCodeQuery = `SELECT 'code', has_table_privilege('pg_proc', 'SELECT') AND has_table_privilege('pg_depend', 'SELECT')` +
+		` AND has_table_privilege('pg_language', 'SELECT');`
 	// slotsQuery returns its row if the user may run state.TemporarySlotsQuery.
 	slotsQuery = `SELECT 'slots', EXISTS (` + state.TemporarySlotsQuery + `);`
 
@@ -48,6 +51,8 @@ type HiddenStateSources struct {
 	hidesExtensions bool
 	// canReplicate says that the user may create replication slots, and canListSlots that the server has answered slotsQuery.
 	canReplicate, canListSlots bool
+	// canReadCode is the result of readsCodeQuery.
+	canReadCode bool
 	// userMapping and usableDblink are the results of UserMappingQuery and DblinkUsableQuery.
 	userMapping, usableDblink presence
 }
@@ -81,9 +86,21 @@ func (s *HiddenStateSources) mayUseDblink() bool {
 	return s.usableDblink == present || s.HasDblink && s.usableDblink != absent
 }
 
-// HiddenStateCheck returns the statements that ask for the session's dblink connections and temporary replication slots. They must run in
-// one transaction, with the privileges of the user that has logged in.
-func (s *HiddenStateSources) HiddenStateCheck() (statements []string) {
+// KnownCode returns what the session needs to look for code that is newer than c. It returns the zero value if c is nil, or if the session
+// may not read code.
+func (s *HiddenStateSources) KnownCode(c *Catalog) state.KnownCode {
+	if c == nil || c.latestWriter == "" || !s.canReadCode {
+		return state.KnownCode{}
+	}
+	return state.KnownCode{LatestWriter: c.latestWriter, KeepsPrivateState: c.allEffects.Flags&LeavesPrivateState != 0}
+}
+
+// HiddenStateCheck returns the statements that ask for the session's dblink connections and temporary replication slots, and for code that
+// is newer than known. They must run in one transaction, with the privileges of the user that has logged in.
+func (s *HiddenStateSources) HiddenStateCheck(known state.KnownCode) (statements []string) {
+	if known != (state.KnownCode{}) {
+		statements = append(statements, known.PrivateStateQuery())
+	}
 	if s.canListSlots {
 		statements = append(statements, state.TemporarySlotsQuery)
 	}

@@ -82,15 +82,14 @@ const (
 
 // LoginStateQuery returns the rows for ParseLoginState. It is one transaction.
 var LoginStateQuery = loginPrologue + sessionQuery + clusterIDQuery + userQuery + serverEnvQuery + collationsQuery + extensionsQuery +
-	slotsQuery + preloadsQuery + defaultValuesQuery + roleDefaultsQuery
+	readsCodeQuery + slotsQuery + preloadsQuery + defaultValuesQuery + roleDefaultsQuery
 
 // LoginStateQueryParts are separate queries that each return one row of LoginStateQuery. They are for a server that refuses some parts of
 // that query, because privileges on its system catalogs are revoked.
 var LoginStateQueryParts = []string{
 	loginPrologue + sessionQuery, loginPrologue + clusterIDQuery, loginPrologue + userQuery, loginPrologue + serverEnvQuery,
 	loginPrologue + collationsQuery, loginPrologue + extensionsQuery, loginPrologue + slotsQuery, loginPrologue + preloadsQuery,
-	loginPrologue + defaultValuesQuery,
-	loginPrologue + roleDefaultsQuery,
+	loginPrologue + readsCodeQuery, loginPrologue + defaultValuesQuery, loginPrologue + roleDefaultsQuery,
 }
 
 // LoginUserAndRole identifies the user and the role with which a session begins. The zero value means unknown.
@@ -169,6 +168,8 @@ func ParseLoginState(rows [][][]byte, trip RoundTrip) (l LoginState) {
 			l.CanDisconnectFDW = string(row[2]) == "t"
 			l.HasDblink = string(row[3]) == "t"
 			l.extensionOIDs = string(row[4])
+		case isLoginRow(row, "code", 2):
+			l.canReadCode = string(row[1]) == "t"
 		case isLoginRow(row, "slots", 2):
 			l.canListSlots = true
 		case isLoginRow(row, "preloads", 4):

@@ -123,6 +123,10 @@ func guessedSettingsQuery(from string) string {
 		` ELSE value OPERATOR(pg_catalog.<>) pg_catalog.set_config(guess, NULL, true) END`
 }
 
+// dottedNames is the rest of a FROM clause for guessedSettingsQuery. It has the names with a dot in the column source of f.
+const dottedNames = `f, pg_catalog.regexp_matches(f.source, '[[:alpha:]_][[:alnum:]_]*[.][[:alpha:]_][[:alnum:]_.]*', 'g') AS m,` +
+	` LATERAL (SELECT m[1]) AS names(guess)`
+
 // functionSourcesQuery returns a query that reads the sources of the given functions and of the functions that they call, up to a limit.
 // The query tries each dotted name in the sources as a custom setting. It also returns, with their languages, a few short sources that may
 // leave state which no query shows.
@@ -135,8 +139,6 @@ func functionSourcesQuery(functions []string) string {
 		limit  = ` OFFSET 0) AS named LIMIT 32`
 		called = `ARRAY(SELECT pg_catalog.unnest(ARRAY[m[1], pg_catalog.lower(m[1])])::pg_catalog.name` +
 			` FROM pg_catalog.regexp_matches(r.source, '([[:alnum:]_]+)"?[[:space:]]*[(]', 'g') AS m)`
-		dottedNames = `f, pg_catalog.regexp_matches(f.source, '[[:alpha:]_][[:alnum:]_]*[.][[:alpha:]_][[:alnum:]_.]*', 'g') AS m,` +
-			` LATERAL (SELECT m[1]) AS names(guess)`
 		mayStick = `set_config|setseed|dblink_connect|[GS]D[[]|_SHARED|[''$][[:space:]]*set[[:space:]]|[[:<:]]load[[:space:]]`
 		language = `(SELECT l.lanname::pg_catalog.text FROM pg_catalog.pg_language AS l WHERE l.oid OPERATOR(pg_catalog.=) f.language)`
 	)

@@ -49,6 +49,8 @@ func (p Pins) String() string {
 // these changes into queries that show the session's actual state.
 type PossibleChanges struct {
 	LastInspection Inspection // the latest result of BuildInspection
+	// KnownCode is set if a statement may have run code that is newer than the catalog.
+	KnownCode KnownCode
 
 	effects         sqltext.SessionEffects
 	setNames        []string // settings that statements may have changed
@@ -252,6 +254,9 @@ func (c *PossibleChanges) BuildInspection(kept SessionState, in InspectionCondit
 	}
 	if q.listsAllSettings && len(c.calledFunctions) > 0 && in.Catalogs == CanReadAllCatalogs {
 		parts = append(parts, functionSourcesQuery(c.calledFunctions))
+	}
+	if c.KnownCode != (KnownCode{}) && in.Catalogs == CanReadAllCatalogs {
+		parts = append(parts, c.KnownCode.newSettingsQuery())
 	}
 	q.SettingsSQL = strings.Join(parts, " UNION ALL ")
 	c.LastInspection = q

@@ -29,9 +29,6 @@ type BackendHold struct {
 	heldSince monotime.Time
 	// valueFreshUntil is when the hold that DropForPinnedClient has dropped would have ended, or 0.
 	valueFreshUntil monotime.Time
-	// singleRequest is set if other clients' sequence values were left on the connection for the sake of one request. The client's second
-	// request then waits for the answer to the first, and so gets a lease of its own.
-	singleRequest bool
 	// valueWasRead is set if a hold has ended because the client has read its sequence value.
 	valueWasRead bool
 	// unanalysedRequests counts the requests that have used or renewed a hold although it was not known whether they read the sequence
@@ -57,11 +54,6 @@ func (h *BackendHold) JoinLease(l *relay.Lease, waste *WastedHoldTime) *BackendH
 
 // IsActiveOrPending reports whether the connection is being held for lastval_wait, or will be after the open transaction. h may be nil.
 func (h *BackendHold) IsActiveOrPending() bool { return h != nil && h.state != noHold }
-
-// BlocksClientInput implements relay.Feature.
-func (h *BackendHold) BlocksClientInput(bool) bool {
-	return h.singleRequest && h.Server.IsRunningStatement()
-}
 
 // DropForPinnedClient stops keeping the connection for lastval_wait, because the client is pinned and keeps it anyway. If the wait was
 // about to begin, it remembers when the wait would have ended, for HasRecentNextval.
@@ -152,28 +144,8 @@ func (h *BackendHold) NoteSequenceUse(use relay.SequenceUse) {
 	}
 }
 
-// MaySkipDiscardSequences reports whether other clients' sequence values may stay on the connection during the client's next request, which
-// saves a DISCARD SEQUENCES. They may not if the request may read them. inTransaction is true if a BEGIN that Fencepost has held back is
-// sent before that request. The call may limit the lease to a single request.
-func (h *BackendHold) MaySkipDiscardSequences(next *request.Request, inTransaction bool) bool {
-	known := h.CurrentCatalog()
-	if h.Mode == shared.SessionMode {
-		return false
-	}
-	if known.MayHaveCachedSequences() {
-		return h.MayKeepCachedNumbers(next, inTransaction)
-	}
-	// A discard wastes nothing here. The values may stay only for a single statement that runs no unknown code, and after which the lease
-	// ends.
-	effects := next.IndirectSideEffects(known.Catalog)
-	isAlone := next.IsOneSelectOrDML() && next.Len == len(h.Conn.Stashed()) && !inTransaction
-	isKnown := known.IsTrusted && !h.NeedsSequenceDiscard(&effects)
-	h.singleRequest = isAlone && isKnown && !h.isWorthHolding(effects.SequenceKey)
-	return h.singleRequest
-}
-
 // MayKeepCachedNumbers reports whether a sequence may have cached numbers, which DISCARD SEQUENCES would waste, and the client's next
-// request needs no discard. The parameter inTransaction is as for MaySkipDiscardSequences.
+// request needs no discard. inTransaction is true if a BEGIN that Fencepost has held back is sent before that request.
 func (h *BackendHold) MayKeepCachedNumbers(next *request.Request, inTransaction bool) bool {
 	known := h.CurrentCatalog()
 	if !known.MayHaveCachedSequences() || next.HasUnanalysedSQL() || h.catalogMayLackReader(known) {

@@ -140,15 +140,15 @@ func (l *Lease) noteUnverifiedStatement(report *sqltext.SessionReport) {
 // assumeUnverifiedEffects is called at the end of a transaction with statements that were not checked against a trusted catalog. It makes
 // the inspection (the query for the session's state) look for all state that they may have left.
 func (l *Lease) assumeUnverifiedEffects() {
-	catalogWatch := l.CatalogWatch()
 	if l.InspectionIsPrecautionary {
-		catalogWatch.CountAvoidableInspection()
+		l.CatalogWatch().CountAvoidableInspection()
 	}
 	calls := sqltext.SessionReport{UserFunctions: l.Unverified.CalledFunctions}
 	// A mere guess must not set MayChangeSettings. Otherwise a value from a standby's configuration reload could be taken for the client's
 	// own setting.
 	mayChangeSettings := l.MayChangeSettings
-	l.NoteSessionEffects(&calls, &catalog.SideEffects{Flags: catalog.RunsOpaqueCode, GuessedSettings: catalogWatch.CustomSettingNames()})
+	l.NoteSessionEffects(&calls, &catalog.SideEffects{Flags: catalog.RunsOpaqueCode})
+	l.Session.UninspectedChanges.KnownCode = l.knownCode()
 	l.MayChangeSettings = mayChangeSettings
 	l.Unverified = unverifiedStatements{}
 }

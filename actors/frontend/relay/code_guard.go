@@ -155,5 +155,6 @@ func (l *Lease) AbandonGuard() (needsCleanup bool) {
 	l.Leftovers.NeedsReset = true
 	l.Leftovers.Leftovers |= serversession.ConstantFoldedPlans | serversession.RandomSeed
 	l.Backend.Statements().MayHaveSQLNames()
+	l.leaveHiddenStateToCleanup()
 	return true
 }

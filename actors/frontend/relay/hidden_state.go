@@ -16,6 +16,15 @@ func (l *Lease) hiddenStateSources() *catalog.HiddenStateSources {
 	return &l.Backend.Login().Origin.HiddenStateSources
 }
 
+func (l *Lease) knownCode() state.KnownCode {
+	return l.hiddenStateSources().KnownCode(l.CatalogWatch().LatestCatalog())
+}
+
+// leaveHiddenStateToCleanup makes the connection's cleanup ask the server for hidden state.
+func (l *Lease) leaveHiddenStateToCleanup() {
+	l.Leftovers.HiddenStateCheck = l.hiddenStateSources().HiddenStateCheck(l.knownCode())
+}
+
 func (l *Lease) serverVersion() int {
 	return backend.MajorVersion(l.Backend.Login().Params["server_version"])
 }
@@ -37,7 +46,7 @@ func (l *Lease) hiddenStateCheck() []string {
 	if !changes.MayHaveEffect(sqltext.RunsUnseenCode) || changes.LastInspection.CannotCheckHiddenState || isKnown {
 		return nil
 	}
-	statements := l.hiddenStateSources().HiddenStateCheck()
+	statements := l.hiddenStateSources().HiddenStateCheck(changes.KnownCode)
 	if len(statements) == 0 {
 		return nil
 	}
@@ -69,7 +78,7 @@ func (l *Lease) noteLeavingUninspected() {
 	if !l.Unverified.HasRun && !l.Session.UninspectedChanges.MayHaveEffect(sqltext.RunsUnseenCode) {
 		return
 	}
-	l.Leftovers.NeedsHiddenStateCheck = true
+	l.leaveHiddenStateToCleanup()
 	if l.hiddenStateSources().MayUseFDW() && l.canRuleOutFDWSessions() {
 		l.Leftovers.Leftovers |= serversession.FDWSessions
 	}

@@ -2,6 +2,7 @@ package relay
 
 import (
 	"fencepost/actors/backend/serversession"
+	"fencepost/actors/frontend/shared"
 	"fencepost/internal/catalog"
 	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
@@ -74,9 +75,12 @@ func (l *Lease) noteLeavingInSessionMode() {
 	inDatabase := known.UnionOfAllEffects().Flags
 	const mayHideState = catalog.LeavesHiddenState | catalog.RunsOpaqueCode
 
-	// A function may have been replaced since the catalog was read, and a prepared statement may reach other code than at its Parse.
-	mayHaveChanged := ran&catalog.CallsUserFunction != 0 || inDatabase&mayHideState != 0 || !known.IsTrusted
-	l.Leftovers.NeedsHiddenStateCheck = ran&mayHideState != 0 || mayHaveChanged
+	// No guard runs in session mode, so nothing shows whether DDL has bypassed Fencepost. A prepared statement may reach other code than at
+	// its Parse.
+	mayLackCode := l.Route.SessionIsolation == shared.IsolateAuto || !known.IsTrusted
+	if mayLackCode || (ran|inDatabase)&mayHideState != 0 || ran&catalog.CallsUserFunction != 0 {
+		l.leaveHiddenStateToCleanup()
+	}
 	if ran&mayHideState != 0 {
 		l.Leftovers.Leftovers |= serversession.RandomSeed
 		l.noteOpaqueCode()

@@ -1,0 +1,59 @@
+package state
+
+import "fmt"
+
+// A transaction may run code that Fencepost's catalog lacks. The inspection must then not wait for the next catalog, so the queries in this
+// file look at that code themselves. They find it by the ID of the transaction that has written it. Their cost is bounded, because they
+// look only at the functions with the highest OIDs.
+
+const (
+	newestFunctions = `(SELECT xmin AS writer, prolang, prosrc FROM pg_catalog.pg_proc WHERE oid OPERATOR(pg_catalog.>=) '16384'` +
+		` ORDER BY oid DESC LIMIT 1000)`
+	// newestFunctionUses has a row for each trigger, default, view or other object that calls a function.
+	newestFunctionUses = `(SELECT xmin AS writer FROM pg_catalog.pg_depend WHERE refclassid OPERATOR(pg_catalog.=) '1255'` +
+		` AND refobjid OPERATOR(pg_catalog.>=) '16384' ORDER BY refobjid DESC LIMIT 1000)`
+	newestCode = `(SELECT writer FROM ` + newestFunctions + ` AS functions UNION ALL ` + newestFunctionUses + `)`
+
+	// A frozen row keeps its writer's ID, which can seem to be in the future once the IDs have wrapped around.
+	isFromThePast = `pg_catalog.age(writer) OPERATOR(pg_catalog.>=) 0`
+)
+
+// LatestWriterSQL computes KnownCode.LatestWriter. Without any code, it gives FrozenTransactionId, which is older than all others.
+const LatestWriterSQL = `coalesce((SELECT writer FROM ` + newestCode + ` AS code WHERE ` + isFromThePast +
+	` ORDER BY pg_catalog.age(writer) LIMIT 1), '2')`
+
+// KnownCode describes the code that a catalog has. The zero value means that newer code is not looked for.
+type KnownCode struct {
+	// LatestWriter is the ID of the latest transaction that has created or changed a function, or an object that calls one.
+	LatestWriter string
+	// KeepsPrivateState says that some of the code leaves state which no query shows.
+	KeepsPrivateState bool
+}
+
+// newerRows returns a FROM and a WHERE clause for the rows of a subquery that are newer than the known code.
+func (k KnownCode) newerRows(subquery string) string {
+	return fmt.Sprintf(`FROM %s AS code WHERE %s AND pg_catalog.age(writer) OPERATOR(pg_catalog.<) pg_catalog.age(%s::pg_catalog.xid)`,
+		subquery, isFromThePast, quoteLiteralList([]string{k.LatestWriter}))
+}
+
+// newSettingsQuery returns a guessedSettingsQuery for the names in newer functions that may set a custom setting.
+func (k KnownCode) newSettingsQuery() string {
+	const maySet = `set_config|set[[:space:]]+(session[[:space:]]+)?[[:alnum:]_"]+[.]`
+	newer := `(SELECT prosrc AS source ` + k.newerRows(newestFunctions) + ` LIMIT 200) AS newer`
+	return guessedSettingsQuery(`(SELECT source FROM ` + newer + ` WHERE source OPERATOR(pg_catalog.~*) '` + maySet + `') AS ` + dottedNames)
+}
+
+// PrivateStateQuery returns a query like those of hidden_state_check.go. It has a row if newer code may leave state that no query shows.
+// In most databases only a function in another language than SQL, PL/pgSQL and C can do that, or one that loads a library.
+func (k KnownCode) PrivateStateQuery() string {
+	const (
+		prefix         = `SELECT '` + uncheckableRow + `', NULL, NULL WHERE EXISTS (SELECT `
+		otherLanguages = `SELECT oid FROM pg_catalog.pg_language WHERE lanispl AND lanname OPERATOR(pg_catalog.<>) 'plpgsql'`
+		loadsLibrary   = `prosrc OPERATOR(pg_catalog.~*) '[[:<:]]load[[:space:]]*[''%]'`
+	)
+	if k.KeepsPrivateState {
+		return prefix + k.newerRows(newestCode) + `)`
+	}
+	newer := `(SELECT prolang, prosrc ` + k.newerRows(newestFunctions) + ` OFFSET 0) AS newer`
+	return prefix + `FROM ` + newer + ` WHERE prolang OPERATOR(pg_catalog.=) ANY (` + otherLanguages + `) OR ` + loadsLibrary + `)`
+}

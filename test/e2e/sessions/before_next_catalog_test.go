@@ -1,0 +1,93 @@
+package sessions
+
+import (
+	"testing"
+
+	. "fencepost/test/e2e"
+)
+
+// In these tests, DDL on a direct connection adds code whose effect no list of the session's state shows. The catalog cannot be read.
+
+const callsNewCode = "CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION added()"
+
+func triggerFunction(body string) string {
+	return "CREATE OR REPLACE FUNCTION added() RETURNS trigger SECURITY DEFINER LANGUAGE plpgsql AS $$BEGIN " + body + "; RETURN NEW; END$$"
+}
+
+// migrateUnseen runs DDL directly, and keeps Fencepost from reading the catalog until the test ends.
+func (l guardLab) migrateUnseen(ddl string) {
+	// The lock comes first, because a read that is under way could otherwise find the new code.
+	MustLogin(l.T, l.Direct(), "user", "postgres").Does(l.T, "BEGIN", blockCatalogReads)
+	l.SQL(ddl)
+}
+
+func TestNewCodeSetsAnUnknownSetting(t *testing.T) {
+	t.Parallel()
+	const show = "SELECT concat(current_setting('app.' || reverse('wen'), true), '.')"
+	for _, version := range Versions(t, "12", "", "18", "19") {
+		for name, body := range map[string]string{"set_config": "PERFORM set_config('app.new', 'mine', false)", "SET": "SET app.new = mine"} {
+			t.Run(version+" "+name, func(t *testing.T) {
+				t.Parallel()
+				l := startGuardLab(t, version)
+				l.migrate(triggerFunction("NULL"))
+				l.migrateUnseen(triggerFunction(body) + ";" + callsNewCode)
+				for _, c := range []*Raw{MustLogin(t, l.Direct()), l.owner} {
+					c.Does(t, insertRow)
+					l.other.Asks(t, show, ".")
+					c.Asks(t, show, "mine.")
+				}
+			})
+		}
+	}
+}
+
+func TestNewCodeKeepsPrivateState(t *testing.T) {
+	t.Parallel()
+	const isLoaded = "SELECT current_setting('auto_explain.log_analyze', true) IS NOT NULL"
+	loader := triggerFunction("LOAD 'auto_explain'")
+	for _, version := range Versions(t, "12", "", "18", "19") {
+		for name, c := range map[string]struct{ known, added string }{
+			"a new function": {"CREATE VIEW migrated AS SELECT 1", loader + ";" + callsNewCode},
+			"a new caller":   {loader, callsNewCode},
+		} {
+			t.Run(version+" "+name, func(t *testing.T) {
+				t.Parallel()
+				l := startGuardLab(t, version)
+				l.migrate(c.known)
+				l.migrateUnseen(c.added)
+				for _, owner := range []*Raw{MustLogin(t, l.Direct()), l.owner} {
+					owner.Does(t, insertRow)
+					owner.Asks(t, isLoaded, "t")
+					l.other.Asks(t, isLoaded, "f")
+				}
+
+				l.owner.Does(t, "BEGIN", insertRow)
+				l.owner.Terminate()
+				l.other.Asks(t, isLoaded, "f")
+
+				for _, sql := range []string{insertRow, "SELECT 1"} {
+					inSessionMode := MustLogin(t, l.Session())
+					inSessionMode.Asks(t, isLoaded, "f")
+					inSessionMode.Does(t, sql)
+					inSessionMode.Terminate()
+				}
+			})
+		}
+	}
+}
+
+func TestNewCodeReadsLastval(t *testing.T) {
+	t.Parallel()
+	for _, version := range Versions(t, "12", "", "18", "19") {
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			l := startGuardLab(t, version)
+			l.migrate("CREATE SEQUENCE keys; GRANT ALL ON keys TO PUBLIC")
+			l.owner.Does(t, "SELECT nextval('keys')")
+			l.migrateUnseen("ALTER TABLE t ALTER m SET DEFAULT lastval()")
+			for _, c := range []*Raw{MustLogin(t, l.Direct()), l.other} {
+				c.Says(t, "E[55000] Z[I]", Query(insertRow))
+			}
+		})
+	}
+}
