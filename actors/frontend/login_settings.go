@@ -2,12 +2,14 @@ package frontend
 
 import (
 	"cmp"
+	"slices"
 
 	"fencepost/actors/backend"
 	"fencepost/actors/frontend/client"
 	"fencepost/actors/frontend/relay"
 	"fencepost/actors/frontend/shared"
 	"fencepost/internal/catalog"
+	"fencepost/internal/catalog/catalogcache"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/state"
@@ -20,8 +22,9 @@ func (f *Frontend) chooseLoginSettings() state.Settings {
 	resetByDatabase := code.UnionOfAllEffects().ResetSettings
 	first := f.attempt.firstText()
 	textMayRunCode := first != nil && (first.Facts.Session != nil || first.Facts.Has(sqltext.SetsLocally))
-	hasNoReason := !f.session.InSessionMode && resetByDatabase == nil && !textMayRunCode
-	if hasNoReason && !f.Deps.LoginSettings.IsInUse() {
+	fearsUnknownCode := f.fearsResetByUnknownCode()
+	mayReset := f.session.InSessionMode || resetByDatabase != nil || textMayRunCode
+	if !mayReset && !fearsUnknownCode && !f.Deps.LoginSettings.IsInUse() {
 		return client.NoSettings
 	}
 	settings := f.ResultAffectingSettings(f.session.StartupSettings)
@@ -39,11 +42,36 @@ func (f *Frontend) chooseLoginSettings() state.Settings {
 			risk = max(risk, relay.ResetRiskOf(statement.Facts, &effects, settings, code != catalog.NotLoaded))
 		}
 	}
+	if fearsUnknownCode {
+		risk = max(risk, shared.UnknownReset)
+	}
 	if !f.Deps.LoginSettings.Admit(f.Route, settings, risk, f.Now()) {
 		f.checkStatementsInSessionMode()
 		return client.NoSettings
 	}
 	return settings
+}
+
+// fearsResetByUnknownCode reports whether the client is to be protected from code that the catalog lacks. A client with a role always is,
+// because DDL can bypass Fencepost at any time, and a reset would give the client the privileges of its login. A client with only formats
+// never is, because most drivers send one.
+func (f *Frontend) fearsResetByUnknownCode() bool {
+	startup := f.session.StartupSettings
+	if f.Route.SessionIsolation == shared.IsolateBySQLText {
+		return false
+	}
+	if _, hasRole := startup.Value("role"); hasRole {
+		return true
+	}
+	if f.Route.CatalogWatch.CatalogFor(catalogcache.Need{}) != nil {
+		return false
+	}
+	for x := range f.ResultAffectingSettings(startup).All {
+		if !slices.Contains(sqltext.ParseTimeSettings, x.Name) {
+			return true
+		}
+	}
+	return false
 }
 
 // checkStatementsInSessionMode is for a client whose connection will lack its startup settings. In session mode, the client's statements

@@ -5,7 +5,6 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/frontend/relay"
-	"fencepost/actors/frontend/shared"
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/eventloop"
@@ -17,7 +16,8 @@ import (
 // runs code that tells NULL from an empty string (relay/unset_settings.go).
 
 // settingToAvoid returns a custom setting that b has and the client lacks, and that the requests in p test, or "". If a transaction block
-// goes on after them, a setting that they do not use may count too, because a later test could not change the connection. isGuess says so.
+// goes on after them, and in session mode, a setting that they do not use may count too, because a later test could not change the
+// connection. isGuess says so.
 func (f *Frontend) settingToAvoid(b *backend.Backend, p []byte, inTransaction bool) (name string, isGuess bool) {
 	for _, candidate := range b.Session.CustomSettings() {
 		if f.session.HasCustomSetting(candidate) || f.mayHaveUnsavedValue(b, candidate) {
@@ -26,7 +26,7 @@ func (f *Frontend) settingToAvoid(b *backend.Backend, p []byte, inTransaction bo
 		switch use, staysOpen := f.firstSettingUse(candidate, p, inTransaction); {
 		case use == relay.TestsSetting:
 			return candidate, false
-		case use == relay.NoSettingUse && staysOpen && f.expectsTestOf(candidate):
+		case use == relay.NoSettingUse && (staysOpen || f.session.InSessionMode) && f.expectsTestOf(candidate):
 			name = candidate
 		}
 	}
@@ -73,7 +73,7 @@ func (f *Frontend) expectsTestOf(name string) bool {
 
 // declinesForCustomSetting reports whether a granted connection has a setting that the stashed requests must avoid, and remembers that.
 func (f *Frontend) declinesForCustomSetting(b *backend.Backend) bool {
-	if f.Mode == shared.SessionMode || !f.isAtOrdinaryWork() {
+	if !f.isAtOrdinaryWork() {
 		return false
 	}
 	name, isGuess := f.settingToAvoid(b, f.Conn.Stashed(), f.opening != nil)

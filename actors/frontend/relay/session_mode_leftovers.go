@@ -33,10 +33,13 @@ func (r *ChunkForwarder) noteCodeInSessionMode(m *request.Message) {
 	switch {
 	case !m.IsComplete() || m.IsTooLongToAnalyse():
 		r.sessionCode.add(catalog.RunsOpaqueCode)
-	case !runsNoCode(r.LastSQL.Facts):
+	case runsNoCode(r.LastSQL.Facts):
+		r.noteSettingUses(r.LastSQL.Facts.Session, 0)
+	default:
 		var found catalog.SideEffects
 		r.LastSQL.FindSideEffects(&found, r.CurrentCatalog().Catalog, m.SQLText(), m.Type == wire.MsgParse)
 		r.sessionCode.add(found.Flags)
+		r.noteSettingUses(r.LastSQL.Facts.Session, found.Flags)
 	}
 }
 

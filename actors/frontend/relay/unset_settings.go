@@ -55,10 +55,11 @@ func (l *Lease) noteSettingCreated(name string) {
 	}
 }
 
-// noteSettingTested learns from a test that comes in the middle of a transaction, when the connection can no longer be changed.
+// noteSettingTested learns from a test that comes in the middle of a transaction or in session mode, when the connection can no longer be changed.
 func (l *Lease) noteSettingTested(name string) {
 	own := &l.Session.CustomSettings
-	if !l.InTransaction() || !strings.Contains(name, ".") || l.Session.HasCustomSetting(name) {
+	keepsConnection := l.InTransaction() || l.Session.InSessionMode
+	if !keepsConnection || !strings.Contains(name, ".") || l.Session.HasCustomSetting(name) {
 		return
 	}
 	wasMissed := l.Backend.Session.CustomSettings().Has(name)

@@ -17,6 +17,7 @@ type ResetRisk uint8
 // The risks, in ascending order.
 const (
 	NoReset       ResetRisk = iota
+	UnknownReset            // nothing suggests a reset, but the catalog may lack the code
 	PossibleReset           // the database has such code, or the client's code cannot be analysed, or the client is in session mode
 	KnownReset              // the client runs such code
 )
@@ -56,7 +57,7 @@ type loginSettingsUse struct {
 func (r *LoginSettingsRegistry) IsInUse() bool { return r.isInUse.Load() }
 
 // Admit reports whether clients with these settings get server connections that have logged in with them. A set that was admitted earlier
-// needs no risk.
+// needs no risk, unless that was only an UnknownReset.
 func (r *LoginSettingsRegistry) Admit(route *Route, settings state.Settings, risk ResetRisk, now monotime.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -73,6 +74,10 @@ func (r *LoginSettingsRegistry) Admit(route *Route, settings state.Settings, ris
 		r.isInUse.Store(true)
 	}
 	use := p.sets[settings]
+	if use != nil && use.risk == UnknownReset && risk == NoReset {
+		delete(p.sets, settings)
+		return false
+	}
 	if use == nil {
 		if !p.makeRoom(risk, route.Spec, now) {
 			return false
@@ -88,7 +93,7 @@ func (r *LoginSettingsRegistry) Admit(route *Route, settings state.Settings, ris
 // makeRoom reports whether one more set may be added, after it has dropped the sets that need their places less. Each set needs a server
 // connection, so the number of places depends on the pool's size.
 func (p *loginSettingsOfPool) makeRoom(risk ResetRisk, spec *lane.PoolSpec, now monotime.Time) bool {
-	if risk == NoReset || risk == PossibleReset && now < p.crowdedUntil {
+	if risk == NoReset || risk < KnownReset && now < p.crowdedUntil {
 		return false
 	}
 	places, placesForGuesses := max(spec.Size/2, minPlaces), minPlaces-1
@@ -100,11 +105,12 @@ func (p *loginSettingsOfPool) makeRoom(risk ResetRisk, spec *lane.PoolSpec, now 
 		// A known reset is forgotten only if its place is needed, because learning it again can cost a client an error.
 		maps.DeleteFunc(p.sets, func(_ state.Settings, use *loginSettingsUse) bool {
 			isExpendable := use.risk < KnownReset || len(p.sets) >= places
-			return isExpendable && now.Sub(use.usedAt) >= unusedSetAge
+			mustYield := use.risk == UnknownReset && risk > UnknownReset
+			return mustYield || isExpendable && now.Sub(use.usedAt) >= unusedSetAge
 		})
 	}
-	if len(p.sets) < placesForGuesses {
-		return true
+	if hasRoom := len(p.sets) < placesForGuesses; hasRoom || risk == UnknownReset {
+		return hasRoom
 	}
 	p.crowdedUntil = now.Add(crowdedFor)
 	maps.DeleteFunc(p.sets, func(_ state.Settings, use *loginSettingsUse) bool { return use.risk < KnownReset })

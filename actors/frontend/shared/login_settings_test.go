@@ -9,16 +9,21 @@ import (
 	"fencepost/internal/state"
 )
 
-func TestPlacesForLoginSettings(t *testing.T) {
+func startRegistry(t *testing.T) (admits func(tenant int, risk ResetRisk, want bool), now *monotime.Time) {
 	var registry LoginSettingsRegistry
-	route, now := &Route{Spec: &lane.PoolSpec{Size: 8}}, monotime.Time(1)
-	admits := func(tenant int, risk ResetRisk, want bool) {
+	route := &Route{Spec: &lane.PoolSpec{Size: 8}}
+	now = new(monotime.Time(1))
+	return func(tenant int, risk ResetRisk, want bool) {
 		t.Helper()
 		settings := state.MakeSettings([]state.Setting{{Name: "search_path", Value: strconv.Itoa(tenant)}})
-		if got := registry.Admit(route, settings, risk, now); got != want {
+		if got := registry.Admit(route, settings, risk, *now); got != want {
 			t.Errorf("tenant %d with risk %d: admitted %v, want %v", tenant, risk, got, want)
 		}
-	}
+	}, now
+}
+
+func TestPlacesForLoginSettings(t *testing.T) {
+	admits, now := startRegistry(t)
 	admits(1, NoReset, false)
 	admits(1, KnownReset, true)
 	admits(2, PossibleReset, true)
@@ -34,10 +39,22 @@ func TestPlacesForLoginSettings(t *testing.T) {
 		admits(tenant, KnownReset, true)
 	}
 	admits(5, KnownReset, false)
-	now = now.Add(unusedSetAge)
+	*now = now.Add(unusedSetAge)
 	admits(1, NoReset, true)
 	admits(5, KnownReset, true)
 	admits(1, NoReset, true)
 
 	admits(6, PossibleReset, false)
+}
+
+func TestUnknownResetsTakeOnlySparePlaces(t *testing.T) {
+	admits, _ := startRegistry(t)
+	for tenant := 1; tenant <= 4; tenant++ {
+		admits(tenant, UnknownReset, tenant <= 3)
+	}
+	admits(1, NoReset, false)
+	admits(4, UnknownReset, true)
+	admits(5, PossibleReset, true)
+	admits(5, UnknownReset, true)
+	admits(5, NoReset, true)
 }

@@ -11,11 +11,11 @@ import (
 const callsNewCode = "CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION added()"
 
 func triggerFunction(body string) string {
-	return "CREATE OR REPLACE FUNCTION added() RETURNS trigger SECURITY DEFINER LANGUAGE plpgsql AS $$BEGIN " + body + "; RETURN NEW; END$$"
+	return "CREATE OR REPLACE FUNCTION added() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN " + body + "; RETURN NEW; END$$"
 }
 
 // migrateUnseen runs DDL directly, and keeps Fencepost from reading the catalog until the test ends.
-func (l guardLab) migrateUnseen(ddl string) {
+func migrateUnseen(l *Lab, ddl string) {
 	// The lock comes first, because a read that is under way could otherwise find the new code.
 	MustLogin(l.T, l.Direct(), "user", "postgres").Does(l.T, "BEGIN", blockCatalogReads)
 	l.SQL(ddl)
@@ -30,7 +30,7 @@ func TestNewCodeSetsAnUnknownSetting(t *testing.T) {
 				t.Parallel()
 				l := startGuardLab(t, version)
 				l.migrate(triggerFunction("NULL"))
-				l.migrateUnseen(triggerFunction(body) + ";" + callsNewCode)
+				migrateUnseen(l.Lab, triggerFunction(body) + ";" + callsNewCode)
 				for _, c := range []*Raw{MustLogin(t, l.Direct()), l.owner} {
 					c.Does(t, insertRow)
 					l.other.Asks(t, show, ".")
@@ -44,7 +44,7 @@ func TestNewCodeSetsAnUnknownSetting(t *testing.T) {
 func TestNewCodeKeepsPrivateState(t *testing.T) {
 	t.Parallel()
 	const isLoaded = "SELECT current_setting('auto_explain.log_analyze', true) IS NOT NULL"
-	loader := triggerFunction("LOAD 'auto_explain'")
+	loader := triggerFunction("LOAD 'auto_explain'") + " SECURITY DEFINER"
 	for _, version := range Versions(t, "12", "", "18", "19") {
 		for name, c := range map[string]struct{ known, added string }{
 			"a new function": {"CREATE VIEW migrated AS SELECT 1", loader + ";" + callsNewCode},
@@ -54,7 +54,7 @@ func TestNewCodeKeepsPrivateState(t *testing.T) {
 				t.Parallel()
 				l := startGuardLab(t, version)
 				l.migrate(c.known)
-				l.migrateUnseen(c.added)
+				migrateUnseen(l.Lab, c.added)
 				for _, owner := range []*Raw{MustLogin(t, l.Direct()), l.owner} {
 					owner.Does(t, insertRow)
 					owner.Asks(t, isLoaded, "t")
@@ -84,9 +84,45 @@ func TestNewCodeReadsLastval(t *testing.T) {
 			l := startGuardLab(t, version)
 			l.migrate("CREATE SEQUENCE keys; GRANT ALL ON keys TO PUBLIC")
 			l.owner.Does(t, "SELECT nextval('keys')")
-			l.migrateUnseen("ALTER TABLE t ALTER m SET DEFAULT lastval()")
+			migrateUnseen(l.Lab, "ALTER TABLE t ALTER m SET DEFAULT lastval()")
 			for _, c := range []*Raw{MustLogin(t, l.Direct()), l.other} {
 				c.Says(t, "E[55000] Z[I]", Query(insertRow))
+			}
+		})
+	}
+}
+
+// resetsThenShows is a transaction whose connection is chosen before a trigger resets the client's settings.
+var resetsThenShows = []string{"BEGIN", "SELECT 1", insertRow, "SELECT " + seenSQL, "COMMIT"}
+
+func TestNewCodeResetsTheRole(t *testing.T) {
+	t.Parallel()
+	for _, version := range Versions(t, "12", "", "18", "19") {
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			l := startGuardLab(t, version)
+			role := l.DB + "_tenant"
+			l.migrate("CREATE ROLE " + role + " ROLE " + AnyUser + "; CREATE VIEW migrated AS SELECT 1")
+			migrateUnseen(l.Lab, triggerFunction("SET ROLE NONE; RESET ROLE") + ";" + callsNewCode)
+			direct, through := MustLogin(t, l.Direct(), "role", role), MustLogin(t, l.Transaction(), "role", role)
+			for _, sql := range resetsThenShows {
+				answersAlike(t, direct, through, Query(sql))
+			}
+		})
+	}
+}
+
+func TestResetBeforeTheFirstCatalog(t *testing.T) {
+	t.Parallel()
+	for _, version := range Versions(t, "12", "", "18", "19") {
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			l := NewLab(t, version)
+			migrateUnseen(l, "CREATE TABLE t (n int); GRANT ALL ON t TO PUBLIC;" + triggerFunction("RESET ALL") + ";" + callsNewCode)
+			startup := []string{"options", "-c search_path=own,public -c app.tenant=7"}
+			direct, through := MustLogin(t, l.Direct(), startup...), MustLogin(t, l.Transaction(), startup...)
+			for _, sql := range resetsThenShows {
+				answersAlike(t, direct, through, Query(sql))
 			}
 		})
 	}

@@ -90,3 +90,37 @@ func TestUnsetSettingsCostNoLoginPerRequest(t *testing.T) {
 	}
 	Same(t, "the actors", l.Value("SELECT string_agg(DISTINCT actor, ',') FROM audit"), "alice,system")
 }
+
+func TestUnsetSettingsInSessionMode(t *testing.T) {
+	t.Parallel()
+	for _, version := range Versions(t, "12", "", "18", "19") {
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			l := startActorLab(t, version, 1)
+			session := func(at Place, statements ...string) (lastResult string) {
+				c := MustLogin(t, at)
+				defer c.Terminate()
+				for _, sql := range statements {
+					var err error
+					lastResult, err = c.Query(sql)
+					Must(t, err, sql)
+				}
+				return lastResult
+			}
+			for _, sets := range []string{"SET app.actor = alice", "SELECT act()"} {
+				for _, at := range []Place{l.Direct(), l.Session()} {
+					session(at, sets, insertAudit)
+					Same(t, "the actor of the next client", session(at, "SELECT 1", insertAudit), "system")
+				}
+			}
+
+			processes := map[string]bool{}
+			for range 20 {
+				processes[session(l.Session(), "SELECT 1", "SET app.actor = alice", insertAudit, "SELECT pg_backend_pid()")] = true
+			}
+			if len(processes) > 2 {
+				t.Errorf("clients that all set it have used %d processes", len(processes))
+			}
+		})
+	}
+}
