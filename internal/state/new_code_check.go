@@ -8,19 +8,24 @@ import "fmt"
 
 const (
 	newestFunctions = `(SELECT xmin AS writer, prolang, prosrc FROM pg_catalog.pg_proc WHERE oid OPERATOR(pg_catalog.>=) '16384'` +
+		` AND NOT pg_catalog.pg_is_other_temp_schema(pronamespace) AND pronamespace OPERATOR(pg_catalog.<>) pg_catalog.pg_my_temp_schema()` +
 		` ORDER BY oid DESC LIMIT 1000)`
-	// newestFunctionUses has a row for each trigger, default, view or other object that calls a function.
-	newestFunctionUses = `(SELECT xmin AS writer FROM pg_catalog.pg_depend WHERE refclassid OPERATOR(pg_catalog.=) '1255'` +
+	// newestCallers has a row for each trigger, default, view or other object that calls a function.
+	newestCallers = `(SELECT xmin, classid, objid FROM pg_catalog.pg_depend WHERE refclassid OPERATOR(pg_catalog.=) '1255'` +
 		` AND refobjid OPERATOR(pg_catalog.>=) '16384' ORDER BY refobjid DESC LIMIT 1000)`
-	newestCode = `(SELECT writer FROM ` + newestFunctions + ` AS functions UNION ALL ` + newestFunctionUses + `)`
+	newestCode = `(SELECT writer, '0' AS classid, '0' AS objid FROM ` + newestFunctions + ` AS functions UNION ALL ` + newestCallers + `)`
+	// isPermanent is false for a row of newestCode that belongs to a temporary table. Such a table is no new code for other sessions.
+	isPermanent = `NOT EXISTS (SELECT FROM pg_catalog.pg_depend AS d WHERE d.classid OPERATOR(pg_catalog.=) code.classid` +
+		` AND d.objid OPERATOR(pg_catalog.=) code.objid AND d.refclassid OPERATOR(pg_catalog.=) '1259'` +
+		` AND (SELECT relpersistence FROM pg_catalog.pg_class WHERE oid OPERATOR(pg_catalog.=) d.refobjid) OPERATOR(pg_catalog.=) 't' OFFSET 0)`
 
 	// A frozen row keeps its writer's ID, which can seem to be in the future once the IDs have wrapped around.
 	isFromThePast = `pg_catalog.age(writer) OPERATOR(pg_catalog.>=) 0`
 )
 
 // LatestWriterSQL computes KnownCode.LatestWriter. Without any code, it gives FrozenTransactionId, which is older than all others.
-const LatestWriterSQL = `coalesce((SELECT writer FROM ` + newestCode + ` AS code WHERE ` + isFromThePast +
-	` ORDER BY pg_catalog.age(writer) LIMIT 1), '2')`
+const LatestWriterSQL = `coalesce((SELECT writer FROM (SELECT * FROM ` + newestCode + ` AS code WHERE ` + isFromThePast +
+	` ORDER BY pg_catalog.age(writer) OFFSET 0) AS code WHERE ` + isPermanent + ` LIMIT 1), '2')`
 
 // KnownCode describes the code that a catalog has. The zero value means that newer code is not looked for.
 type KnownCode struct {
@@ -52,7 +57,7 @@ func (k KnownCode) PrivateStateQuery() string {
 		loadsLibrary   = `prosrc OPERATOR(pg_catalog.~*) '[[:<:]]load[[:space:]]*[''%]'`
 	)
 	if k.KeepsPrivateState {
-		return prefix + k.newerRows(newestCode) + `)`
+		return prefix + k.newerRows(newestCode) + ` AND ` + isPermanent + `)`
 	}
 	newer := `(SELECT prolang, prosrc ` + k.newerRows(newestFunctions) + ` OFFSET 0) AS newer`
 	return prefix + `FROM ` + newer + ` WHERE prolang OPERATOR(pg_catalog.=) ANY (` + otherLanguages + `) OR ` + loadsLibrary + `)`

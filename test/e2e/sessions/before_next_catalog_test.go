@@ -127,3 +127,17 @@ func TestResetBeforeTheFirstCatalog(t *testing.T) {
 		})
 	}
 }
+
+func TestTemporaryTablesAreNoNewCode(t *testing.T) {
+	t.Parallel()
+	l := startGuardLab(t, "")
+	l.migrate(triggerFunction("LOAD 'auto_explain'"))
+	pid, err := l.owner.Query("SELECT pg_backend_pid()")
+	Must(t, err)
+	migrateUnseen(l.Lab, "SELECT 1")
+	MustLogin(t, l.Direct()).Does(t, "CREATE TEMP TABLE scratch (n int DEFAULT harmless())", "CREATE FUNCTION pg_temp.f() RETURNS int RETURN 1")
+	before := inspections(l.Lab, l.owner)
+	l.owner.Does(t, "SELECT count(*) FROM pg_stats")
+	Same(t, "a session check has run", inspections(l.Lab, l.owner) > before, true)
+	l.other.Asks(t, "SELECT pg_backend_pid()", pid)
+}
