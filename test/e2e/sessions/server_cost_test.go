@@ -10,6 +10,9 @@ import (
 
 // These tests count in the server's log what Fencepost adds to ordinary statements.
 
+// listOfSettings begins a session check that lists all settings. Logins and reads of the catalog list them too, at any time.
+const listOfSettings = "WITH declared AS (SELECT name, setting"
+
 // newLoggingGroup has a pool of one, so that clients take turns on a connection.
 func newLoggingGroup(t *testing.T) *Group {
 	return NewGroup(t, Front{
@@ -53,7 +56,7 @@ func TestResetOfOneSettingListsNoSettings(t *testing.T) {
 		g.KnowsCatalog(c)
 		c.Does(t, "SET statement_timeout = '1h'")
 		logged := logOf(g, c, func() { c.Does(t, row.statements...) })
-		Same(t, fmt.Sprint("lists of settings after ", row.statements), strings.Count(logged, "pg_show_all_settings"), 0)
+		Same(t, fmt.Sprint("lists of settings after ", row.statements), strings.Count(logged, listOfSettings), 0)
 		other.Asks(t, shown, defaults)
 		c.Asks(t, shown, row.want)
 		c.Asks(t, "SHOW lock_timeout", "1h")
