@@ -28,6 +28,8 @@ type hostPool struct {
 	waitsWith   permits.PermitRequest // what its seat is known to wait with; zero makes it ask the ledger again
 	hungrySince monotime.Time         // from when it has waited for a permit; 0 if it does not
 	pace        time.Duration         // how long its slower leases have lately lasted
+	// wasCrowdedOut says that its pool had connections with other login settings when it last got no permit.
+	wasCrowdedOut bool
 
 	asked    bool                       // backends that come to rest may have to be closed, see rests
 	writers  bool                       // its host is elected, or was, and what may write there was not superseded since

@@ -59,6 +59,10 @@ func (p *Lanes) passOn(ctx actor.Context, m passOn) {
 	}
 }
 
+// waitsForOtherLoginSettings reports whether a client waits for a slot that another lane of the pool may be able to spare. The lane must
+// then tell the ledger in time that the client is delayed.
+func (hp *hostPool) waitsForOtherLoginSettings() bool { return hp.hungrySince != 0 && hp.wasCrowdedOut }
+
 // retireIfLoginSettingsAreUnused is retireIfUnused for a lane with LoginSettings, which has no attached clients to count.
 func (l *Lane) retireIfLoginSettingsAreUnused() {
 	now := l.loop.Now()

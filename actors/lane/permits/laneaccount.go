@@ -23,6 +23,8 @@ type PermitRequest struct {
 	Demand int
 	// NeedsLogin says that none of the pool's open connections would help.
 	NeedsLogin bool
+	// IsDelayed says that a client has waited for BusyClientGap.
+	IsDelayed bool
 	// HasWaitedLong says that a client has waited for PoolStuckAfter.
 	HasWaitedLong bool
 	// MayUseReservePool allows the permit to come from reserve_pool_size.

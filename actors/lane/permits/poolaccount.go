@@ -44,6 +44,9 @@ type poolAccount struct {
 
 	lastProgressAt monotime.Time // when an ordinary connection last became idle, was opened or was closed
 	gotStuckPermit bool          // the pool got a permit for being stuck, and has made no progress since
+
+	closedForOthersAt monotime.Time // when the pool last gave up a connection
+	keepsIdleUntil    monotime.Time // see noteWaitAtWholePool
 }
 
 func (v *serverLimits) account(p PoolKey, dbName string) *poolAccount {

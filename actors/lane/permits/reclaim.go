@@ -58,6 +58,7 @@ func (s *LaneAccount) MustCloseForOthers(c IdleConn) (mustClose, isAsked bool) {
 	if mustClose {
 		s.addClosing(1)
 		s.account.noteClosedForOthers()
+		s.account.closedForOthersAt = s.ledger.now
 		s.unusedConns = max(s.unusedConns-1, 0)
 	}
 	s.isReclaiming = isAsked
@@ -71,7 +72,7 @@ func (s *LaneAccount) countClaimants(l *limit, c IdleConn) int {
 		return 0
 	}
 	a := s.account
-	// A starved lane waits a moment before it takes a connection that a pool still uses, because one that costs less to close may be found.
+	// A lane waits a moment before it takes a connection that a pool still uses, because one that costs less to close may be found.
 	waited := s.ledger.now.Sub(l.queue[0].rankedAt)
 	var last waitRank
 	switch {
@@ -79,6 +80,8 @@ func (s *LaneAccount) countClaimants(l *limit, c IdleConn) int {
 		last = starved
 	case c.IdleFor >= UnusedAfter:
 		last = wantsMore
+	case l.scope == wholePoolScope && a.canSpare(c) && waited >= BusyClientGap:
+		last = delayed
 	case a.keptConns() > max(a.fairShare, 1) && c.Age >= shortestTimeSlice:
 		last = belowShare
 	case c.IdleFor >= BusyClientGap && waited >= BusyClientGap, c.Age >= l.minTimeSlice(c) && waited >= 3*BusyClientGap:
@@ -96,6 +99,24 @@ func (s *LaneAccount) countClaimants(l *limit, c IdleConn) int {
 	return n
 }
 
+// canSpare reports whether the idle connection may be closed for a delayed client that has other login settings. If the pool had only one
+// account, that client would have got the connection at once.
+func (a *poolAccount) canSpare(c IdleConn) bool {
+	if a.server.ledger.now < a.keepsIdleUntil {
+		return c.IdleFor >= shortestTimeSlice
+	}
+	return c.IdleFor >= BusyClientGap
+}
+
+// noteWaitAtWholePool makes the account keep its idle connections longer for a while, if it lacks a connection that it has just given up.
+// Otherwise a busy lane would take the connection of a lightly used one after each request, and both would log in for it.
+func (a *poolAccount) noteWaitAtWholePool() {
+	now := a.server.ledger.now
+	if a.closedForOthersAt != 0 && now.Sub(a.closedForOthersAt) < UnusedAfter {
+		a.keepsIdleUntil = now.Add(longestTimeSlice)
+	}
+}
+
 func (s *LaneAccount) addClosing(n int) {
 	s.closingConns += n
 	for _, l := range s.account.limits {
@@ -110,7 +131,7 @@ func (s *LaneAccount) addClosing(n int) {
 // slots. It leaves out the least urgent waiters (rank wantsMore). They get unused connections later, at the periodic ticks of the lanes
 // that hold those connections.
 func (l *limit) connsToReclaim() int {
-	return l.excess() + l.waitersByRank[starved] + l.waitersByRank[belowShare] - l.closing
+	return l.excess() + l.waitersByRank[starved] + l.waitersByRank[belowShare] + l.waitersByRank[delayed] - l.closing
 }
 
 // requestReclaim asks lanes to pass their connections to MustCloseForOthers, if the limit lacks slots. If there are enough unused

@@ -16,6 +16,7 @@ type waitRank uint8
 const (
 	starved    waitRank = iota // the lane needs a login, waits for a quick connection, or its pool has no connection or is stuck
 	belowShare                 // the lane's pool has less than its fair share
+	delayed                    // a client has waited for BusyClientGap, for a slot that its pool uses with other login settings
 	wantsMore
 	rankCount
 )
@@ -86,6 +87,9 @@ func (s *LaneAccount) waitAt(l *limit) {
 		l.waitersByRank[s.rank]++
 		heap.Push(&l.queue, s)
 	}
+	if l.scope == wholePoolScope {
+		s.account.noteWaitAtWholePool()
+	}
 	if l.scope != poolScope {
 		l.server.updateShares()
 	}
@@ -120,6 +124,8 @@ func (a *poolAccount) rerank() {
 			s.setRank(starved)
 		case s.waitsAt.scope != poolScope && a.keptConns()+ahead < a.fairShare:
 			s.setRank(belowShare)
+		case s.waitsAt.scope == wholePoolScope && s.request.IsDelayed:
+			s.setRank(delayed)
 		default:
 			s.setRank(wantsMore)
 		}
@@ -217,7 +223,7 @@ func (s *LaneAccount) takePermit() {
 // reserveSlot sets a free slot of l aside for a while. It is for an account that is entitled to the slot, but must first wait at another
 // limit. Otherwise a pool whose database and user are both at their limits would never find both free at once.
 func (s *LaneAccount) reserveSlot(l *limit) {
-	if s.rank == wantsMore || s.isQuickWaiter || slices.Contains(s.reservedAt, l) {
+	if s.rank > belowShare || s.isQuickWaiter || slices.Contains(s.reservedAt, l) {
 		return
 	}
 	l.reservedSlots++
