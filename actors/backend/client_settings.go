@@ -3,16 +3,22 @@ package backend
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"fencepost/internal/ownsql"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/state"
 )
 
-// dialWithClientSettings logs in with t.ClientSettings in the startup packet, so that a RESET restores them. PgBouncer refuses most
-// startup parameters as a protocol violation. The login is then repeated without them, and Login.ClientSettings stays zero.
+// errSettingsNotPassedOn ends a login through a proxy that has accepted the client's settings, although a reset would not restore them.
+var errSettingsNotPassedOn = errors.New("the server has not received the startup parameters")
+
+// dialWithClientSettings logs in with t.ClientSettings in the startup packet, so that a RESET restores them. PgBouncer refuses a startup
+// parameter as a protocol violation, ignores it, or turns it into a SET. The login is then repeated without the settings, and
+// Login.ClientSettings stays zero.
 func dialWithClientSettings(ctx context.Context, t Target) (*Login, error) {
 	if t.ClientSettings == (state.Settings{}) {
 		return dialHost(ctx, t)
@@ -20,13 +26,41 @@ func dialWithClientSettings(ctx context.Context, t Target) (*Login, error) {
 	with := t
 	with.Params = addClientSettings(t.Params, t.ClientSettings)
 	login, err := dialHost(ctx, with)
-	if refusal, wasRefused := errors.AsType[*pgconn.PgError](err); wasRefused && refusal.Code == pgerr.ProtocolViolated {
+	refusal, wasRefused := errors.AsType[*pgconn.PgError](err)
+	if wasRefused && refusal.Code == pgerr.ProtocolViolated || errors.Is(err, errSettingsNotPassedOn) {
+		t.ClientSettings = state.Settings{}
 		return dialHost(ctx, t)
 	}
 	if err == nil {
 		login.ClientSettings = t.ClientSettings
 	}
 	return login, err
+}
+
+// checkClientSettings returns errSettingsNotPassedOn unless a reset restores each of the settings. The server compares the values itself,
+// because it may spell them differently. It does so only behind a proxy, which shows in the process ID that the login has reported.
+func checkClientSettings(ctx context.Context, c *pgconn.PgConn, settings state.Settings) error {
+	if settings == (state.Settings{}) {
+		return nil
+	}
+	var sql strings.Builder
+	fmt.Fprintf(&sql, "%sSELECT WHERE CASE WHEN pg_catalog.pg_backend_pid() OPERATOR(pg_catalog.=) %d THEN false", ownsql.Prologue, c.PID())
+	for name, value := range addClientSettings(nil, settings) {
+		sql.WriteString(" WHEN ")
+		state.SetConfig(&sql, name, value, true)
+		sql.WriteString(" OPERATOR(pg_catalog.<>) pg_catalog.set_config(")
+		state.Quote(&sql, name)
+		sql.WriteString(", NULL, true) THEN true")
+	}
+	sql.WriteString(" END")
+	rows, err := queryRows(ctx, c, sql.String())
+	switch {
+	case err != nil && c.IsClosed():
+		return fmt.Errorf("check the client's settings: %w", err)
+	case len(rows) > 0:
+		return errSettingsNotPassedOn
+	}
+	return nil // A server that refuses the query has accepted the startup packet, and there is nothing else to go by.
 }
 
 // addClientSettings returns a copy of params in which the settings replace the parameters of the same name, whatever their case.
@@ -44,4 +78,9 @@ func addClientSettings(params map[string]string, settings state.Settings) map[st
 		all["role"] = role.Name()
 	}
 	return all
+}
+
+func (t Target) hasClientsSearchPath() bool {
+	_, has := t.ClientSettings.Value("search_path")
+	return has
 }

@@ -22,10 +22,22 @@ import (
 type ConnectQuery struct {
 	SQL      string
 	settings atomic.Pointer[map[string]string]
+	// searchPath is the path of the pool's shared connections. The query needs it to find its objects on a connection that has logged in
+	// with a client's path.
+	searchPath atomic.Pointer[string]
 }
 
 // dial logs in with the settings that the query left last time, and once more if it leaves others now.
 func (q *ConnectQuery) dial(t Target, login func(Target) (*Login, error)) (*Login, error) {
+	if t.hasClientsSearchPath() && q.searchPath.Load() == nil {
+		shared := t
+		shared.ClientSettings = state.Settings{}
+		l, err := q.dial(shared, login)
+		if err != nil {
+			return nil, err
+		}
+		l.terminate()
+	}
 	with := func(settings map[string]string) Target {
 		c := t
 		c.Params = map[string]string{}
@@ -60,9 +72,14 @@ func (q *ConnectQuery) names(setting string) bool {
 }
 
 // run runs the query and returns the settings that it left.
-func (q *ConnectQuery) run(ctx context.Context, c *pgconn.PgConn, params map[string]string) (map[string]string, error) {
+func (q *ConnectQuery) run(ctx context.Context, c *pgconn.PgConn, t Target) (map[string]string, error) {
 	query := q.SQL
-	if params["role"] != "" { // the query has the login's rights each time; its failure brings the role back
+	if path := q.searchPath.Load(); path != nil && t.hasClientsSearchPath() {
+		var sql strings.Builder
+		state.SetConfig(&sql, "search_path", *path, true)
+		query = "SELECT " + sql.String() + ";" + query
+	}
+	if t.Params["role"] != "" { // the query has the login's rights each time; its failure brings the role back
 		query = "SET ROLE NONE;" + query
 	}
 	if err := c.Exec(ctx, query).Close(); err != nil {
@@ -80,12 +97,15 @@ func (q *ConnectQuery) run(ctx context.Context, c *pgconn.PgConn, params map[str
 		if len(row) == 2 && row[1] != nil {
 			left[string(row[0])] = string(row[1])
 		}
+		if len(row) == 1 && !t.hasClientsSearchPath() {
+			q.searchPath.Store(new(string(row[0])))
+		}
 	}
 	return left, nil
 }
 
 // settingsQuery returns the name and the value of each setting that the query has left. Unless the role may list the server's settings,
-// these are the ones that its text names.
+// these are the ones that its text names. A last row has only the search_path.
 func (q *ConnectQuery) settingsQuery(mayList bool) string {
 	var sql strings.Builder
 	sql.WriteString(ownsql.SetReadCommitted + ";") // any other setting of ours would show up in the answer
@@ -103,5 +123,6 @@ func (q *ConnectQuery) settingsQuery(mayList bool) string {
 		}
 	}
 	sql.WriteString(") s(n) WHERE n OPERATOR(pg_catalog.<>) ALL ('{transaction_isolation,transaction_read_only,transaction_deferrable}')")
+	sql.WriteString(";SELECT pg_catalog.current_setting('search_path')")
 	return sql.String()
 }

@@ -111,7 +111,7 @@ type Login struct {
 	// GuardRows are the rows of codeguard.LoginQuery, if Target.IsGuarded is set.
 	GuardRows [][][]byte
 
-	// ClientSettings are the clients' settings in the startup packet. They equal Target.ClientSettings, unless the server has refused them.
+	// ClientSettings are the clients' settings in the startup packet. They equal Target.ClientSettings, unless a proxy does not pass them on.
 	ClientSettings state.Settings
 	// Serializable says that the session's transactions were SERIALIZABLE by default at login, which a standby refuses.
 	Serializable bool
@@ -265,6 +265,10 @@ func prepare(ctx context.Context, c *pgconn.PgConn, t Target) (*Login, error) {
 		c.Close(ctx)
 		return nil, err
 	}
+	if err := checkClientSettings(ctx, c, t.ClientSettings); err != nil {
+		c.Close(ctx)
+		return nil, err
+	}
 	var identity *role.Identity
 	if t.triesIdentity && !isPoolerConsole(c) {
 		if proof, _, err := identify(ctx, c, false); err == nil {
@@ -277,7 +281,7 @@ func prepare(ctx context.Context, c *pgconn.PgConn, t Target) (*Login, error) {
 	var warning error
 	if t.Connect != nil {
 		user := c.ParameterStatus("session_authorization")
-		if left, warning = t.Connect.run(ctx, c, t.Params); warning != nil && c.IsClosed() {
+		if left, warning = t.Connect.run(ctx, c, t); warning != nil && c.IsClosed() {
 			return nil, warning
 		}
 		// No startup packet can set this, so a reset would give the next client the rights of the login.

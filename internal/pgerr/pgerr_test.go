@@ -119,6 +119,7 @@ func table() []row {
 		{"NotificationUntranslatable", NotificationUntranslatable(errors.New("x")), f, "22P05", "terminating connection: a notification or its channel cannot be converted", false},
 		{"NumbersNotKept", NumbersNotKept(), e, "55000", "currval and lastval are not defined on this shared server connection", false},
 		{"ResetNeedsOtherConnection", ResetNeedsOtherConnection("role"), "ERROR", "55000", `cannot run code that resets "role" on this shared server connection`, false},
+		{"LoginSettingsNotPassedOn", LoginSettingsNotPassedOn("role"), "ERROR", "55000", `cannot run code that resets "role" on this shared server connection`, false},
 		{"TooManyLoginSettings", TooManyLoginSettings("role"), "ERROR", "55000", `cannot run code that resets "role" on this shared server connection`, false},
 		{"StandbySequenceWarning", StandbySequenceWarning(), "WARNING", "01000", "the statement may have read a sequence on a standby, where its value can be too high", false},
 		{"StandbyCustomSettingWarning", StandbyCustomSettingWarning(), "WARNING", "01000", "the statement may have read a custom setting whose default on this standby is not the primary's", false},

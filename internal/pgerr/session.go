@@ -145,6 +145,14 @@ func TooManyLoginSettings(setting string) *Error {
 	return e
 }
 
+// LoginSettingsNotPassedOn takes the place of ResetNeedsOtherConnection if a proxy keeps the client's settings out of the server's login.
+func LoginSettingsNotPassedOn(setting string) *Error {
+	e := ResetNeedsOtherConnection(setting)
+	e.Hint = "A proxy between Fencepost and the server does not pass on startup parameters. " +
+		"Give the function a SET clause instead of SET and RESET, or connect Fencepost directly to the server."
+	return e
+}
+
 // Shutdown ends a session because the pooler stops.
 func Shutdown() *Error {
 	return &Error{Severity: SeverityFatal, Code: AdminShutdown, Message: "server shutting down", Hint: "Reconnect."}

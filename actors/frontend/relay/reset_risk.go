@@ -64,6 +64,8 @@ func (r *ChunkForwarder) checkResetOfStartupSettings(facts sqltext.Facts) *pgerr
 	switch name := r.SideEffects.ResetSettings.FirstAmong(settings); {
 	case risk < shared.KnownReset, hasLoggedInWithThem:
 		return nil
+	case r.Session.LoginSettings != client.NoSettings && r.Backend.Login().ClientSettings == client.NoSettings:
+		return pgerr.LoginSettingsNotPassedOn(name)
 	case isAdmitted:
 		return pgerr.ResetNeedsOtherConnection(name)
 	default:

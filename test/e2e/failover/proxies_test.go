@@ -88,3 +88,36 @@ func startProxy(t *testing.T, g *Group, kind string) string {
 	Must(t, p.Listening(t.Context(), Patience, addr))
 	return addr
 }
+
+// PgBouncer refuses a startup parameter, ignores it, or turns it into a SET. In no case does a reset restore the client's value.
+func TestLoginSettingsBehindPgBouncer(t *testing.T) {
+	t.Parallel()
+	for name, kind := range map[string]string{
+		"session":     "pgbouncer session",
+		"transaction": "pgbouncer transaction",
+		"ignoring":    "pgbouncer session\nignore_startup_parameters = search_path, role",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			g := StartGroup(t, Front{})
+			g.SQL("CREATE ROLE tenant ROLE "+AnyUser, "CREATE FUNCTION public.resets() RETURNS void LANGUAGE plpgsql AS 'BEGIN RESET ROLE; RESET ALL; END'")
+			g.Settings.Shard = fmt.Sprintf("hosts = [{addr = %q, role = 'any'}]", startProxy(t, g, kind))
+			g.Pooler = StartPooler(t, g.Settings)
+			g.KnowsCatalog(MustLogin(t, g.Transaction()))
+			for _, at := range []Place{g.Transaction(), g.Session()} {
+				for setting, value := range map[string]string{"search_path": "own", "role": "tenant", "TimeZone": "Asia/Tokyo"} {
+					c := MustLogin(t, at, setting, value)
+					c.Asks(t, "SHOW "+setting, value)
+					refusal, err := Refused(c, "SELECT public.resets()")
+					Should(t, err, at.Name, setting)
+					Mentions(t, at.Name+", "+setting, string(refusal), "55000", "proxy")
+					for _, sql := range []string{"SELECT 1", "RESET ALL", "DISCARD ALL"} {
+						c.Does(t, sql)
+						c.Asks(t, "SHOW "+setting, value)
+					}
+					c.Terminate()
+				}
+			}
+		})
+	}
+}
