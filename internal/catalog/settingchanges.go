@@ -50,6 +50,9 @@ func (r *sqlAnalyzer) addSettingChange(name string, local bool) {
 	if computed || slices.Contains(sqltext.ParseTimeSettings, name) {
 		r.addEffect(MayChangeParsing, "")
 	}
+	if name == "search_path" {
+		r.addEffect(SetsSearchPath, "")
+	}
 	switch {
 	case name == "seed", name == "session_authorization" && !local:
 		r.addEffect(LeavesHiddenState, "sets "+name)

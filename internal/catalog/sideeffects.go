@@ -96,6 +96,8 @@ const (
 	// one of Catalog.SettingsCreated, if only for a transaction. The console shows neither.
 	TestsSetting
 	CreatesSetting
+	// SetsSearchPath says that code may set search_path by name, if only for a transaction. The console does not show this.
+	SetsSearchPath
 
 	// convertsValues says that code converts values to or from text, or between date and time types.
 	convertsValues

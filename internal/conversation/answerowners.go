@@ -24,7 +24,7 @@ const (
 	OwnerSequenceDiscard
 	// OwnerClientStatement marks a client's own Parse, Describe or Close. The client gets the answer.
 	OwnerClientStatement
-	// OwnerInjectedStatement marks a Parse, Describe or Close that Fencepost has added. The client gets the answer only if it is an error.
+	// OwnerInjectedStatement marks a message that the statement cache has added. The client gets the answer only if it is an error.
 	OwnerInjectedStatement
 	// OwnerForcedError marks a message that must fail. The client gets an error from Fencepost instead of the server's error.
 	OwnerForcedError

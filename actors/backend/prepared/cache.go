@@ -20,6 +20,9 @@ type Cache struct {
 	// counts is where the cache counts. SetContext sets it and reading.Values.
 	counts  *Counts
 	reading ParseContext
+	path    searchPath
+	// plansDiscardedAt is the Clock at the last DISCARD PLANS of FollowSearchPath, or 0 if that has failed.
+	plansDiscardedAt uint64
 	// hadTemporarySchema is set once the connection has had temporary objects, because the server will not notice the next one.
 	hadTemporarySchema bool
 	// hasInspection is set while the connection has Fencepost's own query about the state of a session as a prepared statement.
@@ -59,6 +62,7 @@ type op struct {
 	// Of the server connection: parsed is a statement it has when this succeeds, closed one that it has no more.
 	parsed, closed *cacheEntry
 	described      *shape // … that is asked for
+	discardsPlans  bool
 	// Of the client: a name is that of now, or no longer that of was; unnamed: it is a Parse of the unnamed statement.
 	names    *Names
 	now, was *owned
@@ -174,6 +178,8 @@ func (c *Cache) undo(o *op, failed bool, later []op) {
 	case o.described != nil:
 		c.asked--
 		o.described.state = lost
+	case o.discardsPlans:
+		c.plansDiscardedAt = 0
 	}
 	o.undoForClient(failed, later)
 }

@@ -77,7 +77,7 @@ func (n *Names) BeginLongNamed(out []byte, c *Cache, name []byte, textLen int, e
 		long.isRefused = true
 		return refuse(out, c, pgerr.TooManyStatements()), long
 	}
-	o := &owned{name: string(name), st: arriving, shape: new(shape), holding: n.present(c)}
+	o := &owned{name: string(name), st: arriving, shape: new(shape), holding: n.present(c), pathID: c.path.id()}
 	out, e := c.addEntry(out, o, nil, limit, op{names: n, now: o})
 	o.serial = e.parseClock
 	e.shape = o.shape

@@ -148,7 +148,7 @@ func (n *Names) Parse(out []byte, c *Cache, p request.Parse, env string, limit i
 	if !n.store.Budget.Fits(st.cost(len(p.Name))) {
 		return refuse(out, c, pgerr.TooManyStatements())
 	}
-	o := &owned{name: string(p.Name), st: st, shape: new(shape), holding: n.present(c)}
+	o := &owned{name: string(p.Name), st: st, shape: new(shape), holding: n.present(c), pathID: c.path.id()}
 	out, e := c.parse(out, o, c.byStatement[st], limit, op{names: n, now: o})
 	o.serial, e.shape = e.parseClock, o.shape
 	n.add(o)

@@ -17,6 +17,9 @@ type owned struct {
 	shape   *shape // what the client's Parse resolved
 	holding *holding
 	serial  uint64 // of the client's Parse
+	// pathID is the searchPath.id of the statement's Parse or last Bind. pathChangedAt is the Clock when the client changed to that path, or
+	// 0 if it is still that of the Parse.
+	pathID, pathChangedAt uint64
 	// isShapeSettled says that no earlier description can replace shape any more (matchearlierdescribe.go).
 	isShapeSettled bool
 	// mayBeExposed says that the server may have a copy under this very name (sqlexecutebyname.go).
@@ -84,6 +87,7 @@ func (s *Store) Begin(c *Cache, n *Names) {
 	c.Rested()
 	c.held++
 	c.since, c.reading.ChangeID = s.Clock.Load(), 0
+	c.path = searchPath{changedAt: c.since}
 }
 
 // serves is the rule: it reports whether a Bind of o may go to e, which fits its shape. A server sees what others have committed before

@@ -70,7 +70,10 @@ func (c *Cache) NoteCallMayChangeContext() {
 
 // NoteSettingsAreKnown notes that ParseContext.SettingValues describes the session completely again. Call it when the client's transaction
 // is over, and Fencepost has queried the settings that the transaction may have changed.
-func (c *Cache) NoteSettingsAreKnown() { c.reading.ChangeID = 0 }
+func (c *Cache) NoteSettingsAreKnown() {
+	c.reading.ChangeID = 0
+	c.path = searchPath{changedAt: c.store.Clock.Load()}
+}
 
 // NoteTransactionsEnded notes the end of the client's transactions. allCommitted says that nothing was rolled back, not even to a
 // savepoint. After NoteCallMayChangeContext and a rollback, a statement may refer to an object that the function had created and that is gone

@@ -12,6 +12,6 @@ func (c *Cache) UndoPendingForClient() {
 	for i := range open {
 		o := &open[i]
 		c.releaseOp(&op{names: o.names, was: o.was, priorBytes: o.priorBytes})
-		*o = op{batch: o.batch, parsed: o.parsed, closed: o.closed, described: o.described}
+		*o = op{batch: o.batch, parsed: o.parsed, closed: o.closed, described: o.described, discardsPlans: o.discardsPlans}
 	}
 }

@@ -126,6 +126,7 @@ func (r *ChunkForwarder) noteQuery(m request.Message) {
 	if r.LastSQL.Facts.MayAffectSession(sqltext.TooLong) {
 		r.noteLongQuery(m)
 	} else {
+		r.noteSearchPathChanges(r.LastSQL.Facts, func() []byte { return m.Body }, noParameters)
 		r.noteStatementEffects(r.LastSQL.Facts)
 	}
 	if r.LastSQL.Facts.MayAffectSession(sqltext.DeallocatesAll) {

@@ -34,6 +34,7 @@ func (r *ChunkForwarder) editStatementMessage() *pgerr.Error {
 	r.Session.EnsurePreparedNames(r.LoopState)
 	if isAboutNewUnnamed := m.IsUnnamedParse() || r.lastUnnamedParse.body != nil && m.BindsUnnamedToUnnamedPortal(); !isAboutNewUnnamed {
 		r.Backend.Statements().SetContext(&r.Stats.Statements, r.Backend.ParseSettingsKey())
+		r.Backend.Statements().SetSearchPath(r.Session.SearchPathAndRole(r.Deps.TrackedParams))
 	}
 	switch m.Type {
 	case wire.MsgParse:
@@ -148,6 +149,7 @@ func (r *ChunkForwarder) editBind(m request.Message) *pgerr.Error {
 		return nil
 	}
 	if !r.MessageIsRecorded { // Otherwise the Bind is going to fail.
+		r.EditedOutput = names.FollowSearchPath(r.EditedOutput, r.Backend.Statements(), bind.Statement)
 		r.noteBind(m, &bind, names.Runs)
 	}
 	if !r.IsStopped {
@@ -225,6 +227,7 @@ func (r *ChunkForwarder) noteBind(m request.Message, bind *request.Bind, facts s
 		r.noteBoundSettingsCreated(report.SettingsCreated, bind)
 	}
 	facts.Session = report
+	r.noteSearchPathChanges(facts, func() []byte { return names.Text(bind.Statement) }, bind.Parameter)
 	r.noteStatementEffects(facts)
 }
 
