@@ -78,7 +78,7 @@ func (m *SessionReportInterner) intern(r *SessionReport) *SessionReport {
 	for _, names := range [...]string{r.SettingsRead, r.SettingsTested, r.SettingsCreated} {
 		m.key = append(append(m.key, names...), ';')
 	}
-	details := len(r.SettingNames) + len(r.ResetNames) + len(r.SettingNameParams) + len(r.LocalSettingParams) + len(r.DeallocatedNames) + len(r.ExecutedName) + len(r.LoadedLibrary) + len(r.ListenCommands) + len(r.DDLTargets)
+	details := len(r.SettingNames) + len(r.ResetNames) + len(r.SettingNameParams) + len(r.LocalSettingParams) + len(r.SettingValueParams) + len(r.DeallocatedNames) + len(r.ExecutedName) + len(r.LoadedLibrary) + len(r.ListenCommands) + len(r.DDLTargets)
 	shared := !r.SignalsBackend && len(m.key) <= maxCacheKeyBytes && details == 0
 	if known := m.reports[string(m.key)]; shared && known != nil {
 		return known

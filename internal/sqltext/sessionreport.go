@@ -33,6 +33,7 @@ const (
 	DeallocatesSome                                   // has a DEALLOCATE that Facts.DeallocatedName omits: among other statements, in DO, or in an ambiguous text
 	CreatesTempObject                                 // has a CREATE TEMP whose object outlives its transaction
 	CreatesReplicationSlot                            // creates a replication slot, which may be temporary
+	AssignsEmptyValue                                 // gives one of SessionReport.SettingNames the empty string, which can look like a reset afterwards
 )
 
 // SessionReport describes what a SQL text may do to its session. It is immutable once the analysis has returned it.
@@ -44,6 +45,7 @@ type SessionReport struct {
 	UserFunctions      []string             // called functions that are not built in, without their schemas
 	SettingNameParams  []int                // the n of each $n whose value names a changed setting
 	LocalSettingParams []int                // like SettingNameParams, for changes that end with the transaction
+	SettingValueParams []int                // the n of each $n that is the value of a changed setting
 	DeallocatedNames   []string             // the names in all DEALLOCATE statements, in order; nil if the text is ambiguous
 	ExecutedName       string               // the name in a text that is one EXECUTE, also inside EXPLAIN or CREATE TABLE AS
 	LoadedLibrary      string               // the name in a LOAD
@@ -95,8 +97,8 @@ func AppendUniqueNameUpToLimit(names []string, name string) []string {
 	return append(names, name)
 }
 
-// WithBoundParams returns the report for one execution of SQL that names settings by parameters, as in set_config($1, …). value returns the
-// value of $n, or nil if that value is not known.
+// WithBoundParams returns the report for one execution of SQL that gives settings or their values as parameters, as in set_config($1, $2, …).
+// value returns the value of $n, or nil if that value is NULL or not known.
 func (r *SessionReport) WithBoundParams(value func(n int) []byte) *SessionReport {
 	bound := analyzer{SessionReport: *r}
 	bound.SettingNames = slices.Clone(r.SettingNames)
@@ -107,6 +109,11 @@ func (r *SessionReport) WithBoundParams(value func(n int) []byte) *SessionReport
 			bound.Effects |= LeavesInvisibleState
 		} else {
 			bound.recordSettingChange(LowerInPlace(bytes.Clone(name)), false)
+		}
+	}
+	for _, n := range r.SettingValueParams {
+		if assigned := value(n); assigned != nil && len(assigned) == 0 {
+			bound.Effects |= AssignsEmptyValue
 		}
 	}
 	return &bound.SessionReport

@@ -192,7 +192,22 @@ func (r *analyzer) analyzeSet(head Token) {
 	case name == "":
 		r.Effects |= RunsUnseenCode
 	default:
+		if !a.Local {
+			r.recordValue(r.Peek())
+		}
 		r.recordAssignment(a)
+	}
+}
+
+// recordValue records whether the value that a setting gets for the session is empty, or is a parameter.
+func (r *analyzer) recordValue(value Token) {
+	var b NameBuffer
+	switch {
+	case value.Class == String && len(r.AppendUnquoted(b[:0], value)) == 0:
+		r.Effects |= AssignsEmptyValue
+	case value.Class == Parameter && len(r.SettingValueParams) < MaxReportNames:
+		n, _ := strconv.Atoi(string(r.Bytes(value)[1:])) // The parameter 0 has no value.
+		r.SettingValueParams = append(r.SettingValueParams, n)
 	}
 }
 
@@ -281,6 +296,8 @@ func (r *analyzer) analyzeSetConfig() {
 	a := r.PeekSetConfig(b[:0])
 	if a.Local {
 		r.traits |= SetsLocally
+	} else if ahead := r.Lexer; ahead.readConstant(0) != (Token{}) && ahead.Next().Char == ',' {
+		r.recordValue(ahead.readConstant(0))
 	}
 	switch {
 	case len(a.Name) > 0:

@@ -425,6 +425,7 @@ func (c *PossibleChanges) StateAfterInspection(kept SessionState, q Inspection, 
 	}
 	for _, x := range a.settings {
 		_, had := kept.Settings.Value(x.Name)
+		x.IsReset = x.IsReset && !c.hasEmptyValue(x.Name, kept.Settings, q.HadErrorOrRollback)
 		switch {
 		case tracked(x.Name), x == Setting{Name: roleSettingName, Value: "none"} && !roleless, slices.Contains(a.unset, x.Name):
 		case c.isMaskedReset(x.Name, a):
@@ -453,6 +454,19 @@ func (c *PossibleChanges) StateAfterInspection(kept SessionState, q Inspection, 
 		pins |= PinAdvisoryLocks
 	}
 	return SessionState{Settings: MakeSettings(list), Pins: pins | a.pins}
+}
+
+// hasEmptyValue reports whether the client has itself assigned the empty string to a custom setting that reads as empty. The server shows
+// the same after a reset, but an extension that another connection has loaded would then use its default.
+func (c *PossibleChanges) hasEmptyValue(name string, kept Settings, hadErrorOrRollback bool) bool {
+	switch {
+	case c.MayHaveEffect(sqltext.ResetsAll), slices.Contains(c.resetNames, name), slices.Contains(c.suspectedNames, name):
+		return false
+	case slices.Contains(c.setNames, name) && !hadErrorOrRollback:
+		return c.MayHaveEffect(sqltext.AssignsEmptyValue)
+	}
+	before, had := kept.Find(name)
+	return had && before == Setting{Name: name}
 }
 
 // isKnownToHaveLocks reports whether the session holds advisory locks, judging by the SQL texts alone. Older locks count as released only

@@ -197,7 +197,7 @@ func (r *ChunkForwarder) noteBind(m request.Message, bind *request.Bind, facts s
 	case report == nil:
 	case namesSettingsByParameter(report) && len(m.Body) < min(int(m.BodySize), sqltext.MaxAnalyzedBytes):
 		r.IsStopped = true
-	case len(report.SettingNameParams) > 0:
+	case len(report.SettingNameParams) > 0, len(report.SettingValueParams) > 0:
 		report = report.WithBoundParams(bind.Parameter)
 	case facts.DeallocatedName() != "" && !r.nameIsUncertain() && names.Has([]byte(facts.DeallocatedName())):
 		r.BeginEdit()

@@ -60,6 +60,35 @@ func TestResetOfAnExtensionsSetting(t *testing.T) {
 	}
 }
 
+// An empty value is no reset, even on a server connection that has not loaded the extension and shows the two alike.
+func TestEmptyValueOfAnExtensionsSetting(t *testing.T) {
+	t.Parallel()
+	const name = "plpgsql.extra_warnings"
+	ways := map[string]Turn{
+		"SET":       {Script(Query("SET " + name + " = ''")), "C[SET] Z[I]"},
+		"constant":  {Script(Query("SELECT set_config('" + name + "', '', false) IS NULL")), "T D[f] C[SELECT 1] Z[I]"},
+		"parameter": {Script(Run("SELECT set_config($1, $2, false) IS NULL", name, ""), Sync), "1 2 D[f] C[SELECT 1] Z[I]"},
+	}
+	for _, version := range Versions(t, "12", "", "18", "19") {
+		l := NewLab(t, version, "default_pool_size = 1")
+		for way, turn := range ways {
+			for _, at := range []Place{l.Direct(), l.Transaction()} {
+				t.Run(version+", "+way+", "+at.Name, func(t *testing.T) {
+					replaceConnection(t, l, "SELECT")
+					c := MustLogin(t, at)
+					defer c.Terminate()
+					Must(t, c.Hold(Conversation{turn}))
+					c.Does(t, "BEGIN", "SET "+name+" = 'all'", "ROLLBACK")
+
+					replaceConnection(t, l, "DO 'BEGIN END'")
+					c.Does(t, "DO 'BEGIN END'")
+					c.Asks(t, "SELECT '<' || current_setting('"+name+"') || '>'", "<>")
+				})
+			}
+		}
+	}
+}
+
 // The reset of a custom setting and an empty value of its own look alike, unless the setting has a default.
 func TestEmptyCustomSettingMoves(t *testing.T) {
 	t.Parallel()
