@@ -32,9 +32,9 @@ var accepted = []struct {
 	how    string
 }{
 	// reading.go
-	{"may behave as if it was prepared after it", "the direct run prepares the statement later, and has to give the same answers"},
-	{"a statement may miss objects", "a statement that is prepared earlier than its Bind gets the settings of the Bind"},
-	{"is interpreted with the client's current settings", "the same"},
+	{"may use the new table once", "the direct run prepares the statement later, and has to give the same answers"},
+	{"is interpreted with the client's current settings", "a statement that is prepared earlier than its Bind gets the settings of the Bind"},
+	{"statement can miss the new table", "the same"},
 	{"In a failed transaction", "the answer is the error that a Parse gets at that moment"},
 	{"without its ParameterDescription", "the same"},
 
