@@ -110,6 +110,8 @@ type Login struct {
 
 	// GuardRows are the rows of codeguard.LoginQuery, if Target.IsGuarded is set.
 	GuardRows [][][]byte
+	// IsBehindPgpool is the result of detectPgpool.
+	IsBehindPgpool bool
 
 	// ClientSettings are the clients' settings in the startup packet. They equal Target.ClientSettings, unless a proxy does not pass them on.
 	ClientSettings state.Settings
@@ -297,6 +299,11 @@ func prepare(ctx context.Context, c *pgconn.PgConn, t Target) (*Login, error) {
 	if err != nil {
 		return nil, err
 	}
+	isBehindPgpool, err := detectPgpool(ctx, c, found.catalogInfo.ClientPort)
+	if err != nil {
+		c.Close(ctx)
+		return nil, err
+	}
 	var proof *Proof
 	var query string
 	if t.Identify {
@@ -325,7 +332,7 @@ func prepare(ctx context.Context, c *pgconn.PgConn, t Target) (*Login, error) {
 	}
 	return &Login{Conn: h.Conn, Params: h.ParameterStatuses, PID: h.PID, Secret: h.SecretKey, Proof: proof, Query: query, Warning: warning, left: left,
 		Origin: found.catalogInfo, Triggered: found.triggerState, Serializable: found.catalogInfo.DefaultsToSerializable,
-		Defaults: found.catalogInfo.DefaultsWith(t.Params), GuardRows: guardRows,
+		Defaults: found.catalogInfo.DefaultsWith(t.Params), GuardRows: guardRows, IsBehindPgpool: isBehindPgpool,
 		identity: identity, keeper: t.TLS, serverName: t.Name, timeout: t.Timeout}, nil
 }
 

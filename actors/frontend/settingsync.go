@@ -47,6 +47,9 @@ func (f *Frontend) sendSettingsChange() {
 		return
 	}
 	f.Stats.Carried++
+	if c.LeftoversToRemove.Has(serversession.ConstantFoldedPlans) {
+		l.Backend.NoteDiscardPlans()
+	}
 	session.PreferLastBackendLeases = client.MaxPreferLastBackendLeases
 	if first := f.requestForPrelude(); first != nil && f.Mode != shared.SessionMode && f.isAtOrdinaryWork() {
 		l.Backend.QueuePrelude(prelude, first, session.ReportedParams)
@@ -90,6 +93,9 @@ func (f *Frontend) discardSequences() {
 // requestForPrelude returns the stashed request if a prelude or a deferred BEGIN can be sent in front of it, and otherwise nil.
 func (f *Frontend) requestForPrelude() []byte {
 	if f.opening != nil && f.opening.moved != nil { // a moved transaction must be reopened between the settings and the request
+		return nil
+	}
+	if f.lease.Backend.Login().IsBehindPgpool {
 		return nil
 	}
 	first := request.UpToFirstFlushPoint(f.Conn.Stashed())

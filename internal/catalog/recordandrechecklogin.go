@@ -74,6 +74,8 @@ var (
 const (
 	userQuery      = `SELECT 'user', rolcanlogin, rolconnlimit >= 0, rolreplication OR rolsuper FROM pg_roles WHERE rolname = session_user;`
 	clusterIDQuery = `SELECT 'cluster', system_identifier FROM pg_control_system();`
+	// portQuery returns LoginState.ClientPort.
+	portQuery = `SELECT 'port', coalesce(inet_client_port()::text, 'none');`
 	// preloadsQuery returns the three lists of preloaded libraries, with NULL for a setting that the user may not read.
 	preloadsQuery = `SELECT 'preloads', CASE WHEN may THEN current_setting('shared_preload_libraries') END,` +
 		` CASE WHEN may THEN current_setting('session_preload_libraries') END, current_setting('local_preload_libraries')` +
@@ -82,14 +84,14 @@ const (
 
 // LoginStateQuery returns the rows for ParseLoginState. It is one transaction.
 var LoginStateQuery = loginPrologue + sessionQuery + clusterIDQuery + userQuery + serverEnvQuery + collationsQuery + extensionsQuery +
-	readsCodeQuery + slotsQuery + preloadsQuery + defaultValuesQuery + roleDefaultsQuery
+	readsCodeQuery + portQuery + slotsQuery + preloadsQuery + defaultValuesQuery + roleDefaultsQuery
 
 // LoginStateQueryParts are separate queries that each return one row of LoginStateQuery. They are for a server that refuses some parts of
 // that query, because privileges on its system catalogs are revoked.
 var LoginStateQueryParts = []string{
 	loginPrologue + sessionQuery, loginPrologue + clusterIDQuery, loginPrologue + userQuery, loginPrologue + serverEnvQuery,
 	loginPrologue + collationsQuery, loginPrologue + extensionsQuery, loginPrologue + slotsQuery, loginPrologue + preloadsQuery,
-	loginPrologue + readsCodeQuery, loginPrologue + defaultValuesQuery, loginPrologue + roleDefaultsQuery,
+	loginPrologue + readsCodeQuery, loginPrologue + portQuery, loginPrologue + defaultValuesQuery, loginPrologue + roleDefaultsQuery,
 }
 
 // LoginUserAndRole identifies the user and the role with which a session begins. The zero value means unknown.
@@ -124,6 +126,8 @@ type LoginState struct {
 	HasConnectionLimit bool
 	// SetsKeepalives says that ALTER ROLE … SET or ALTER DATABASE … SET gives the session one of the tcp_keepalives settings.
 	SetsKeepalives bool
+	// ClientPort is the TCP port from which the server sees the connection come, or "none" for a Unix socket. It is empty if unknown.
+	ClientPort string
 	HiddenStateSources
 	ServerEnv ServerEnv
 
@@ -152,6 +156,8 @@ func ParseLoginState(rows [][][]byte, trip RoundTrip) (l LoginState) {
 			l.DefaultsToRepeatableRead = string(row[6]) == "repeatable read"
 			l.HidesWarnings = string(row[7]) == "error"
 			l.HasStatementTimeout = string(row[8]) != "0"
+		case isLoginRow(row, "port", 2):
+			l.ClientPort = string(row[1])
 		case isLoginRow(row, "cluster", 2):
 			l.Identity.ClusterID = string(row[1])
 		case isLoginRow(row, "user", 4):

@@ -149,7 +149,9 @@ func (r *ChunkForwarder) editBind(m request.Message) *pgerr.Error {
 		return nil
 	}
 	if !r.MessageIsRecorded { // Otherwise the Bind is going to fail.
-		r.EditedOutput = names.FollowSearchPath(r.EditedOutput, r.Backend.Statements(), bind.Statement)
+		if !r.Backend.Login().IsBehindPgpool { // It would forget the statement.
+			r.EditedOutput = names.FollowSearchPath(r.EditedOutput, r.Backend.Statements(), bind.Statement)
+		}
 		r.noteBind(m, &bind, names.Runs)
 	}
 	if !r.IsStopped {

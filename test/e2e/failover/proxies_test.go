@@ -7,10 +7,13 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/soak/rig/debian"
 	"fencepost/soak/rig/pgbouncer"
@@ -48,6 +51,30 @@ func TestBehindOldProxies(t *testing.T) {
 				g.Pooler.Finish(t)
 			}
 		})
+	}
+}
+
+// A new server connection gets DISCARD PLANS before its second client.
+func TestClientsTakeTurnsBehindPgpool(t *testing.T) {
+	t.Parallel()
+	g := StartGroup(t, Front{Lines: []string{"default_pool_size = 1"}})
+	g.Settings.Shard = fmt.Sprintf("hosts = [{addr = %q, role = 'any'}]", startProxy(t, g, "pgpool"))
+	g.Pooler = StartPooler(t, g.Settings)
+	for _, request := range [][]pgproto3.FrontendMessage{{Query("SELECT 1")}, Once("s")} {
+		direct := MustLogin(t, g.Direct())
+		clients := []*Raw{direct, MustLogin(t, g.Transaction()), MustLogin(t, g.Transaction())}
+		for _, c := range clients {
+			c.Says(t, "1 Z[I]", Parse("s", "SELECT 1"), Sync)
+		}
+		want, err := direct.Exchange(1, request...)
+		Must(t, err)
+		for _, sql := range []string{"SELECT 1", "SET work_mem = '5MB'", "SET search_path = other", "DO 'BEGIN EXECUTE reverse(''1 TCELES''); END'"} {
+			g.Command("RECONNECT")
+			for _, c := range slices.Repeat(clients[1:], 2) {
+				c.Says(t, want, request...)
+				c.Does(t, sql)
+			}
+		}
 	}
 }
 
