@@ -30,7 +30,7 @@ func TestNewCodeSetsAnUnknownSetting(t *testing.T) {
 				t.Parallel()
 				l := startGuardLab(t, version)
 				l.migrate(triggerFunction("NULL"))
-				migrateUnseen(l.Lab, triggerFunction(body) + ";" + callsNewCode)
+				migrateUnseen(l.Lab, triggerFunction(body)+";"+callsNewCode)
 				for _, c := range []*Raw{MustLogin(t, l.Direct()), l.owner} {
 					c.Does(t, insertRow)
 					l.other.Asks(t, show, ".")
@@ -103,7 +103,7 @@ func TestNewCodeResetsTheRole(t *testing.T) {
 			l := startGuardLab(t, version)
 			role := l.DB + "_tenant"
 			l.migrate("CREATE ROLE " + role + " ROLE " + AnyUser + "; CREATE VIEW migrated AS SELECT 1")
-			migrateUnseen(l.Lab, triggerFunction("SET ROLE NONE; RESET ROLE") + ";" + callsNewCode)
+			migrateUnseen(l.Lab, triggerFunction("SET ROLE NONE; RESET ROLE")+";"+callsNewCode)
 			direct, through := MustLogin(t, l.Direct(), "role", role), MustLogin(t, l.Transaction(), "role", role)
 			for _, sql := range resetsThenShows {
 				answersAlike(t, direct, through, Query(sql))
@@ -118,7 +118,7 @@ func TestResetBeforeTheFirstCatalog(t *testing.T) {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			l := NewLab(t, version)
-			migrateUnseen(l, "CREATE TABLE t (n int); GRANT ALL ON t TO PUBLIC;" + triggerFunction("RESET ALL") + ";" + callsNewCode)
+			migrateUnseen(l, "CREATE TABLE t (n int); GRANT ALL ON t TO PUBLIC;"+triggerFunction("RESET ALL")+";"+callsNewCode)
 			startup := []string{"options", "-c search_path=own,public -c app.tenant=7"}
 			direct, through := MustLogin(t, l.Direct(), startup...), MustLogin(t, l.Transaction(), startup...)
 			for _, sql := range resetsThenShows {

@@ -45,7 +45,7 @@ func (d *Dialer) Dial(ctx context.Context, t backend.Target) (*backend.Login, er
 	if err != nil {
 		return nil, err
 	}
-	login := &backend.Login{Conn: l.Conn, Params: l.Params, PID: l.PID, Secret: l.Secret}
+	login := &backend.Login{Conn: l.Conn, Params: l.Params, PID: l.PID, Secret: l.Secret, ClientSettings: t.ClientSettings}
 	if t.IsGuarded {
 		login.GuardRows, _ = codeguard.QuietRows(codeguard.LoginQuery(false), l.PID, new(int))
 	}
