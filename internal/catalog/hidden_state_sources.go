@@ -13,7 +13,8 @@ const (
 		` ARRAY(SELECT oid FROM pg_extension);`
 	// readsCodeQuery returns true if the user may run the queries of a state.KnownCode.
 	readsCodeQuery = `SELECT 'code', has_table_privilege('pg_proc', 'SELECT') AND has_table_privilege('pg_depend', 'SELECT')` +
-		` AND has_table_privilege('pg_class', 'SELECT') AND has_table_privilege('pg_language', 'SELECT');`
+		` AND has_table_privilege('pg_class', 'SELECT') AND has_table_privilege('pg_language', 'SELECT')` +
+		` AND has_function_privilege('pg_is_other_temp_schema(oid)', 'EXECUTE');`
 	// slotsQuery returns its row if the user may run state.TemporarySlotsQuery.
 	slotsQuery = `SELECT 'slots', EXISTS (` + state.TemporarySlotsQuery + `);`
 

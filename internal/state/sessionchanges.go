@@ -425,7 +425,7 @@ func (c *PossibleChanges) StateAfterInspection(kept SessionState, q Inspection, 
 	}
 	for _, x := range a.settings {
 		_, had := kept.Settings.Value(x.Name)
-		x.IsReset = x.IsReset && !c.hasEmptyValue(x.Name, kept.Settings, q.HadErrorOrRollback)
+		x.IsReset = x.IsReset && !c.hasEmptyValue(x.Name, kept, q.HadErrorOrRollback)
 		switch {
 		case tracked(x.Name), x == Setting{Name: roleSettingName, Value: "none"} && !roleless, slices.Contains(a.unset, x.Name):
 		case c.isMaskedReset(x.Name, a):
@@ -458,14 +458,16 @@ func (c *PossibleChanges) StateAfterInspection(kept SessionState, q Inspection, 
 
 // hasEmptyValue reports whether the client has itself assigned the empty string to a custom setting that reads as empty. The server shows
 // the same after a reset, but an extension that another connection has loaded would then use its default.
-func (c *PossibleChanges) hasEmptyValue(name string, kept Settings, hadErrorOrRollback bool) bool {
-	switch {
+func (c *PossibleChanges) hasEmptyValue(name string, kept SessionState, hadErrorOrRollback bool) bool {
+	switch atStartup, isInStartup := kept.StartupSettings.Value(name); {
+	case isInStartup && atStartup == "": // This connection may have logged in with that value, and another one with a default that is not empty.
+		return true
 	case c.MayHaveEffect(sqltext.ResetsAll), slices.Contains(c.resetNames, name), slices.Contains(c.suspectedNames, name):
 		return false
 	case slices.Contains(c.setNames, name) && !hadErrorOrRollback:
 		return c.MayHaveEffect(sqltext.AssignsEmptyValue)
 	}
-	before, had := kept.Find(name)
+	before, had := kept.Settings.Find(name)
 	return had && before == Setting{Name: name}
 }
 

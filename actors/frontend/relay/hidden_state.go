@@ -46,7 +46,11 @@ func (l *Lease) hiddenStateCheck() []string {
 	if !changes.MayHaveEffect(sqltext.RunsUnseenCode) || changes.LastInspection.CannotCheckHiddenState || isKnown {
 		return nil
 	}
-	statements := l.hiddenStateSources().HiddenStateCheck(changes.KnownCode)
+	known := changes.KnownCode
+	if changes.LastInspection.Catalogs != state.CanReadAllCatalogs {
+		known = state.KnownCode{}
+	}
+	statements := l.hiddenStateSources().HiddenStateCheck(known)
 	if len(statements) == 0 {
 		return nil
 	}

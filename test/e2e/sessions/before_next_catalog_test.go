@@ -141,3 +141,17 @@ func TestTemporaryTablesAreNoNewCode(t *testing.T) {
 	Same(t, "a session check has run", inspections(l.Lab, l.owner) > before, true)
 	l.other.Asks(t, "SELECT pg_backend_pid()", pid)
 }
+
+// The client begins on a connection that has logged in with its settings, and moves to a shared one when the catalog is known.
+func TestEmptyStartupValueSurvivesTheFirstCatalog(t *testing.T) {
+	t.Parallel()
+	l := NewLab(t, "", CatalogStaysKnown)
+	l.SQL("ALTER DATABASE " + l.DB + " SET app.region = eu")
+	blocker := MustLogin(t, l.Direct(), "user", "postgres")
+	blocker.Does(t, "BEGIN", blockCatalogReads)
+	c := MustLogin(t, l.Transaction(), "options", "-c app.region=")
+	c.Does(t, "RESET ALL")
+	blocker.Terminate()
+	l.KnowsCatalog(MustLogin(t, l.Transaction()))
+	c.Asks(t, "SELECT current_setting('app.region') || '.'", ".")
+}

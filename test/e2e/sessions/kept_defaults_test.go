@@ -70,7 +70,10 @@ func (c twinClients) agreeAfter(t *testing.T, statements ...string) {
 	for _, sql := range statements {
 		c.through.Does(t, sql)
 		c.direct.Does(t, sql)
-		Same(t, "after "+sql, outcomeOf(c.through, t, showDefaults), outcomeOf(c.direct, t, showDefaults))
+		got, err := c.through.Query(showDefaults)
+		want, directErr := c.direct.Query(showDefaults)
+		Must(t, directErr)
+		Check(t, "after "+sql, got, err, want)
 	}
 }
 
