@@ -2,6 +2,7 @@ package failover
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"fencepost/actors/shard/source"
 	"fencepost/internal/config"
 	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/product"
 	. "fencepost/test/e2e"
 )
 
@@ -149,6 +151,10 @@ func hostileDefaultsOn(t *testing.T, version string) {
 	writerRuns("COMMIT") // until the handover the client's own session listens, with its own defaults
 	inTransaction(listener, "LISTEN news")
 	inTransaction(listener, "SELECT 1")
+	Await(t, "the client's server connection has stopped listening", func() bool {
+		isInUse := func(server product.Row) bool { return server["link"] != "" || server["state"] == "used" }
+		return !slices.ContainsFunc(g.Rows("SHOW SERVERS"), isInUse)
+	})
 	writerRuns(beginWriting)
 	g.SQL("NOTIFY news")
 	if got, err := listener.First("AE"); err != nil || strings.Contains(got, "E[") {
