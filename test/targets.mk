@@ -188,7 +188,7 @@ test-pam: build-pam test-program ## logins by PAM, with the system's library
 
 .PHONY: test-proxies
 test-proxies: test-program ## behind PgBouncer 1.18 and pgpool-II 4.3, which are fetched from Debian 12
-	@$(GO_TEST) -tags proxies $(call only,BehindOldProxies) $(TALLY)
+	@$(GO_TEST) -tags proxies $(call only,BehindOldProxies ClientsTakeTurnsBehindPgpool LoginSettingsBehindPgBouncer) $(TALLY)
 
 .PHONY: test-haproxy
 test-haproxy: test-program ## three members behind Debian 12's HAProxy, with the settings of docs/fleet.md
