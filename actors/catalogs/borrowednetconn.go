@@ -48,7 +48,10 @@ func (c *borrowedConn) Read(p []byte) (int, error) {
 	if len(c.unread) == 0 && c.ctx.Err() == nil {
 		c.send(requestBytes{})
 		select {
-		case d := <-c.deliveries:
+		case d, isRunning := <-c.deliveries:
+			if !isRunning {
+				d.err = errBorrowerStopped
+			}
 			c.unread = d.bytes
 			if d.err != nil {
 				c.cancel(d.err)

@@ -11,6 +11,7 @@ import (
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/conversation"
+	"fencepost/internal/guard"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/sideconn"
 	"fencepost/internal/supervision"
@@ -29,8 +30,9 @@ const (
 )
 
 var (
-	errNoAnswer = errors.New("the pool has not answered")
-	errNoneIdle = errors.New("the pool has no idle connection")
+	errNoAnswer        = errors.New("the pool has not answered")
+	errNoneIdle        = errors.New("the pool has no idle connection")
+	errBorrowerStopped = errors.New("internal error on a borrowed connection")
 )
 
 // borrow starts b and returns the borrowed connection, which works until ctx ends. The connection goes back to the pool when it is closed,
@@ -38,13 +40,16 @@ var (
 func (r *reader) borrow(ctx context.Context, self actor.Context, b *poolBorrower) (*sideconn.Conn, error) {
 	deliveries := make(chan delivery, 1)
 	b.deliveries = deliveries
-	produce := func() actor.Actor { return b }
+	produce := func() actor.Actor { return selfStopping{b} }
 	newMailbox := func() actor.Mailbox { return r.Pool.Loop.NewMailbox() }
 	pid := self.Spawn(supervision.PropsWithBackoff(produce, actor.WithDispatcher(r.Pool.Loop), actor.WithMailbox(newMailbox)))
 	root := self.ActorSystem().Root // pgconn may close the connection on another goroutine.
 	// The end of ctx must not end this wait, because nobody would give back a connection that is granted later.
 	select {
-	case d := <-deliveries:
+	case d, isRunning := <-deliveries:
+		if !isRunning {
+			return nil, errBorrowerStopped
+		}
 		if d.err != nil {
 			return nil, d.err
 		}
@@ -55,13 +60,24 @@ func (r *reader) borrow(ctx context.Context, self actor.Context, b *poolBorrower
 	return nil, errNoAnswer
 }
 
+// selfStopping stops a poolBorrower that panics. Its parent cannot, because a reader handles no message until its read has ended, and the
+// pool's clients would wait for the borrowed connection until then.
+type selfStopping struct{ borrower *poolBorrower }
+
+// Receive implements actor.Actor.
+func (s selfStopping) Receive(ctx actor.Context) {
+	if guard.CatchPanic(func() { s.borrower.Receive(ctx) }) != nil {
+		ctx.Stop(ctx.Self())
+	}
+}
+
 // poolBorrower is the actor that holds a borrowed backend for a reader, on the pool's event loop.
 type poolBorrower struct {
 	pool PoolRef
 	// idleOnlyHost, if set, makes the borrower accept only an idle connection to that host. If it is empty, the borrower waits in the
 	// pool's queue.
 	idleOnlyHost string
-	deliveries   chan<- delivery
+	deliveries   chan<- delivery // closed when the borrower has stopped
 	root         *actor.RootContext
 
 	checkout  lane.Checkout
@@ -105,6 +121,8 @@ func (b *poolBorrower) Receive(ctx actor.Context) {
 			b.root.Send(b.pool.Lane, &lane.Abandon{Checkout: &b.checkout})
 		}
 		b.returnBackend()
+	case *actor.Stopped:
+		close(b.deliveries)
 	}
 }
 

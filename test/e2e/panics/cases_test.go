@@ -100,3 +100,15 @@ func TestPanicsThatRepeat(t *testing.T) {
 	v.fill("fresh")()
 	v.leaksNothing()
 }
+
+// The role's limit leaves the reader of the catalog only the pool's one connection.
+func TestPanicWhileAConnectionIsBorrowed(t *testing.T) {
+	t.Parallel()
+	v := start(t, addLimitedPool)
+	v.createLimitedRole()
+	v.order(trap.Always, inBorrower)
+	Await(t, "three borrowers panic", func() bool {
+		Must(t, v.run("limited", "CREATE TABLE t (); DROP TABLE t", "SELECT 1"))
+		return len(v.journal(trap.Sprung)) >= 3
+	})
+}

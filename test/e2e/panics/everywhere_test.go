@@ -21,7 +21,10 @@ import (
 	"fencepost/test/e2e/panics/trap"
 )
 
-const inChecker = "Started recoveryconflict.standbyChecker"
+const (
+	inChecker  = "Started recoveryconflict.standbyChecker"
+	inBorrower = "message catalogs.poolBorrower"
+)
 
 // Every site panics once under load, once after a failover whose old primary stays writable, once at a shutdown, and once at a start.
 func TestPanicsEverywhere(t *testing.T) {
@@ -29,7 +32,7 @@ func TestPanicsEverywhere(t *testing.T) {
 	v := start(t, withAllParts(t))
 	v.Tolerate("cannot listen on the fleet address") // The link before a restart may still have it.
 	primary, standby := v.fleet.Servers[0], v.fleet.Servers[1]
-	Must(t, primary.Exec(t.Context(), "CREATE ROLE limited LOGIN CONNECTION LIMIT 1", "CREATE DATABASE limited OWNER limited"))
+	v.createLimitedRole()
 	writers := v.write("transaction")
 
 	// A checker starts only while reads on the standby work, which they seldom do while everything panics.
@@ -84,8 +87,7 @@ func withAllParts(t *testing.T) func(product.Settings) {
 		s["shards"]["managed"] = product.Section{"hosts": []string{byName},
 			"monitor_user": fleet.User, "sources": []string{"patroni+etcd3://" + web.Listener.Addr().String() + "/service/main"}}
 		s["databases"]["managed"] = database("managed")
-		s["users"]["limited"] = product.Section{"password_command": []string{"echo", "any"}}
-		s["databases"]["limited"] = product.Section{"shard": "other", "user": "limited", "pool_mode": "transaction", "pool_size": 1}
+		addLimitedPool(s)
 	}
 }
 

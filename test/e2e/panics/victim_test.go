@@ -60,6 +60,17 @@ func database(shard string) product.Section {
 	return product.Section{"shard": shard, "dbname": fleet.Database, "pool_mode": "transaction"}
 }
 
+// addLimitedPool adds the database "limited", whose pool takes the only connection that createLimitedRole allows.
+func addLimitedPool(s product.Settings) {
+	s["users"]["limited"] = product.Section{"password_command": []string{"echo", "any"}}
+	s["databases"]["limited"] = product.Section{"shard": "other", "user": "limited", "pool_mode": "transaction", "pool_size": 1}
+}
+
+func (v *victim) createLimitedRole() {
+	primary := v.fleet.Servers[0]
+	Must(v.t, primary.Exec(v.t.Context(), "CREATE ROLE limited LOGIN CONNECTION LIMIT 1", "CREATE DATABASE limited OWNER limited"))
+}
+
 // order returns when a running process has read the order. No order may be given twice.
 func (v *victim) order(word, argument string) {
 	text := word + " " + argument
