@@ -14,7 +14,7 @@ func TestRevokedConnectSparesOtherRoles(t *testing.T) {
 	t.Parallel()
 	g := StartGroup(t, Front{})
 	for _, user := range []string{"bystander", "leaver"} {
-		g.SQL(fmt.Sprintf("CREATE ROLE %s LOGIN PASSWORD 'old' IN ROLE %s", user, SCRAMUsers))
+		g.SQL(fmt.Sprintf("SET password_encryption = 'scram-sha-256'; CREATE ROLE %s LOGIN PASSWORD 'old' IN ROLE %s", user, SCRAMUsers))
 		g.Settings.Sections += fmt.Sprintf("[users.%s]\npassword = \"old\"\n", user)
 	}
 	g.SQL("CREATE ROLE team ROLE leaver", "CREATE ROLE stayers ROLE bystander, "+AnyUser, "ALTER DATABASE e2e OWNER TO "+AnyUser,

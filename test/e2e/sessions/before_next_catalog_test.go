@@ -135,7 +135,8 @@ func TestTemporaryTablesAreNoNewCode(t *testing.T) {
 	pid, err := l.owner.Query("SELECT pg_backend_pid()")
 	Must(t, err)
 	migrateUnseen(l.Lab, "SELECT 1")
-	MustLogin(t, l.Direct()).Does(t, "CREATE TEMP TABLE scratch (n int DEFAULT harmless())", "CREATE FUNCTION pg_temp.f() RETURNS int RETURN 1")
+	MustLogin(t, l.Direct()).Does(t, "CREATE TEMP TABLE scratch (n int DEFAULT harmless())",
+		"CREATE FUNCTION pg_temp.f() RETURNS int LANGUAGE sql AS 'SELECT 1'")
 	before := inspections(l.Lab, l.owner)
 	l.owner.Does(t, "SELECT count(*) FROM pg_stats")
 	Same(t, "a session check has run", inspections(l.Lab, l.owner) > before, true)
