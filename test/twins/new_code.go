@@ -271,7 +271,8 @@ var newPartitions = withNewCode(subject{
 		{`CREATE TRIGGER mark AFTER INSERT ON common.twig FOR EACH ROW EXECUTE FUNCTION common.mark_row()`},
 		{`ALTER TABLE common.leaf ADD CHECK (common.mark(who) <> '') NOT VALID`},
 		{`ALTER TABLE common.marked INHERIT common.n`},
-		{`ALTER TABLE common.tree DETACH PARTITION common.marked`},
+		// After the DETACH alone, PostgreSQL goes on checking the old bounds of twig, but only in sessions that have used that table.
+		{`ALTER TABLE common.tree DETACH PARTITION common.marked`, `TRUNCATE common.twig`},
 	},
 	copyTargets: []statement{touches("common.tree")},
 }, insertMarked)
