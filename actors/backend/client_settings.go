@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -83,4 +84,23 @@ func addClientSettings(params map[string]string, settings state.Settings) map[st
 func (t Target) hasClientsSearchPath() bool {
 	_, has := t.ClientSettings.Value("search_path")
 	return has
+}
+
+// liftClientsRestrictions returns the statements that keep a client's timeouts and transaction defaults from failing connect_query. They
+// must begin its transaction.
+func liftClientsRestrictions(ctx context.Context, c *pgconn.PgConn, settings state.Settings) string {
+	isRestriction := func(x state.Setting) bool {
+		return strings.HasSuffix(x.Name, "_timeout") || strings.HasPrefix(x.Name, "default_transaction_")
+	}
+	if !slices.ContainsFunc(settings.List(), isRestriction) {
+		return ""
+	}
+	sql := ownsql.SetReadCommitted + ";"
+	if readOnly, _ := settings.Value("default_transaction_read_only"); readOnly == "on" {
+		// A standby would refuse READ WRITE. After an error, connect_query merely stays read-only.
+		if isPrimary, _ := queryRows(ctx, c, ownsql.Prologue+"SELECT WHERE NOT pg_catalog.pg_is_in_recovery()"); len(isPrimary) > 0 {
+			sql += "SET TRANSACTION READ WRITE;"
+		}
+	}
+	return sql + ownsql.DisableTimeouts
 }

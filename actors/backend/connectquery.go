@@ -79,6 +79,7 @@ func (q *ConnectQuery) run(ctx context.Context, c *pgconn.PgConn, t Target) (map
 		state.SetConfig(&sql, "search_path", *path, true)
 		query = "SELECT " + sql.String() + ";" + query
 	}
+	query = liftClientsRestrictions(ctx, c, t.ClientSettings) + query
 	if t.Params["role"] != "" { // the query has the login's rights each time; its failure brings the role back
 		query = "SET ROLE NONE;" + query
 	}

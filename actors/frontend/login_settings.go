@@ -2,7 +2,6 @@ package frontend
 
 import (
 	"cmp"
-	"slices"
 
 	"fencepost/actors/backend"
 	"fencepost/actors/frontend/client"
@@ -27,7 +26,7 @@ func (f *Frontend) chooseLoginSettings() state.Settings {
 	if !mayReset && !fearsUnknownCode && !f.Deps.LoginSettings.IsInUse() {
 		return client.NoSettings
 	}
-	settings := f.ResultAffectingSettings(f.session.StartupSettings)
+	settings := f.LoginSettingsOf(f.session.StartupSettings)
 	if settings == client.NoSettings {
 		return client.NoSettings
 	}
@@ -45,7 +44,7 @@ func (f *Frontend) chooseLoginSettings() state.Settings {
 	if fearsUnknownCode {
 		risk = max(risk, shared.UnknownReset)
 	}
-	if !f.Deps.LoginSettings.Admit(f.Route, settings, risk, f.Now()) {
+	if !f.Deps.LoginSettings.Admit(&f.session.LoginSettingsPlace, f.Route, settings, risk, f.Now()) {
 		f.checkStatementsInSessionMode()
 		return client.NoSettings
 	}
@@ -53,8 +52,7 @@ func (f *Frontend) chooseLoginSettings() state.Settings {
 }
 
 // fearsResetByUnknownCode reports whether the client is to be protected from code that the catalog lacks. A client with a role always is,
-// because DDL can bypass Fencepost at any time, and a reset would give the client the privileges of its login. A client with only formats
-// never is, because most drivers send one.
+// because DDL can bypass Fencepost at any time, and a reset would give the client the privileges of its login.
 func (f *Frontend) fearsResetByUnknownCode() bool {
 	startup := f.session.StartupSettings
 	if f.Route.SessionIsolation == shared.IsolateBySQLText {
@@ -63,15 +61,8 @@ func (f *Frontend) fearsResetByUnknownCode() bool {
 	if _, hasRole := startup.Value("role"); hasRole {
 		return true
 	}
-	if f.Route.CatalogWatch.CatalogFor(catalogcache.Need{}) != nil {
-		return false
-	}
-	for x := range f.ResultAffectingSettings(startup).All {
-		if !slices.Contains(sqltext.ParseTimeSettings, x.Name) {
-			return true
-		}
-	}
-	return false
+	lacksCatalog := f.Route.CatalogWatch.CatalogFor(catalogcache.Need{}) == nil
+	return lacksCatalog && relay.HasMoreThanFormats(f.LoginSettingsOf(startup))
 }
 
 // checkStatementsInSessionMode is for a client whose connection will lack its startup settings. In session mode, the client's statements

@@ -3,7 +3,6 @@ package catalog
 import (
 	"slices"
 	"strconv"
-	"strings"
 
 	"fencepost/internal/sqltext"
 	"fencepost/internal/state"
@@ -65,21 +64,13 @@ func (r *SettingsResetByCode) FirstAmong(settings state.Settings) string {
 	return ""
 }
 
-// ResultAffectingSettings returns those of a client's startup settings whose reset can change the result of a query.
-func ResultAffectingSettings(startup state.Settings) state.Settings {
+// LoginSettingsOf returns those of a client's startup settings with which a server connection logs in if code may reset one of them.
+func LoginSettingsOf(startup state.Settings) state.Settings {
 	return state.MakeSettings(slices.DeleteFunc(startup.List(), func(x state.Setting) bool {
-		return !affectsQueryResults(x.Name) || isEquivalentToDefault(x)
+		// Many clients have an application_name of their own, so it would split every pool.
+		return x.Name == "application_name" || x.Name == sqltext.ReadsOption || isEquivalentToDefault(x)
 	}))
 }
-
-// affectsQueryResults reports whether a setting can change the result of a query. It is false for settings such as work_mem and
-// application_name.
-func affectsQueryResults(name string) bool {
-	isCustom := strings.Contains(name, ".") && name != sqltext.ReadsOption
-	return isCustom || slices.Contains(resultAffectingSettings, name)
-}
-
-var resultAffectingSettings = slices.Concat([]string{"role"}, sqltext.ParseTimeSettings, comparedDefaults)
 
 // isEquivalentToDefault reports whether x sets extra_float_digits to a positive value, as several drivers always do. All positive values
 // have the same effect as the default of 1.
@@ -93,8 +84,7 @@ func (r *sqlAnalyzer) addSettingReset(name string, mayBeLocal bool) {
 	if name == "session_authorization" {
 		name = "role"
 	}
-	affectsResults := name == allSettings || affectsQueryResults(name)
-	if mayBeLocal && affectsResults { // A SideEffects value without any flag is dropped, and its ResetSettings with it.
+	if mayBeLocal { // A SideEffects value without any flag is dropped, and its ResetSettings with it.
 		r.addEffect(MayChangeParsing, "")
 		if r.body == nil { // addEffect leaves this flag out for the client's own SQL.
 			r.Flags |= MayChangeParsing

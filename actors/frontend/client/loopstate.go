@@ -55,13 +55,13 @@ func (p *LoopState) InternUserDatabase(w UserDatabase) *UserDatabase {
 	return PutBounded(&p.userDatabases, w, new(w))
 }
 
-// ResultAffectingSettings is catalog.ResultAffectingSettings with a cache.
-func (p *LoopState) ResultAffectingSettings(startup state.Settings) state.Settings {
+// LoginSettingsOf is catalog.LoginSettingsOf with a cache.
+func (p *LoopState) LoginSettingsOf(startup state.Settings) state.Settings {
 	if known, found := p.loginSettings.Get(startup); found {
 		return known
 	}
-	affecting := catalog.ResultAffectingSettings(startup)
-	return p.loginSettings.Put(startup, affecting, InternedBytes(startup.Key(), affecting.Key()))
+	login := catalog.LoginSettingsOf(startup)
+	return p.loginSettings.Put(startup, login, InternedBytes(startup.Key(), login.Key()))
 }
 
 // Now returns the loop's time, which does not advance during a turn.

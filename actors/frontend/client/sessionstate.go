@@ -7,6 +7,7 @@ import (
 	"fencepost/actors/backend/prepared"
 	"fencepost/actors/backend/serversession"
 	"fencepost/actors/frontend/cancelkey"
+	"fencepost/actors/frontend/shared"
 	"fencepost/internal/catalog"
 	"fencepost/internal/monotime"
 	"fencepost/internal/request"
@@ -35,7 +36,8 @@ type SessionState struct {
 	// default role is added if a connection's login has resulted in another one.
 	StartupSettings state.Settings
 	// LoginSettings are the StartupSettings that the client's last checkout wanted in the server connection's startup packet.
-	LoginSettings state.Settings
+	LoginSettings      state.Settings
+	LoginSettingsPlace shared.LoginSettingsPlace
 	// KnownProcesses is nil until the client asks for the ID of a server process.
 	KnownProcesses *KnownProcesses
 	// LoginResponse is the response that the client got at its login. It is nil once a server connection has served the client.

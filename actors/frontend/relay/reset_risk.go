@@ -31,15 +31,26 @@ func ResetRiskOf(facts sqltext.Facts, effects *catalog.SideEffects, settings sta
 	}
 	runsCode := hasCatalog || facts.MayAffectSession(sqltext.CallsUserCode|sqltext.RunsUnseenCode)
 	isOpaque := runsCode && effects.Flags&catalog.RunsOpaqueCode != 0
+	if isOpaque && HasMoreThanFormats(settings) {
+		return shared.PossibleReset
+	}
 	for x := range settings.All {
-		// Most drivers send a format such as TimeZone by themselves, and opaque code is common too. Together they are ordinary work.
-		isFormat := slices.Contains(sqltext.ParseTimeSettings, x.Name)
-		// A value that set_config() gets at run time may be NULL, which resets the setting.
-		if isOpaque && !isFormat || slices.Contains(effects.ChangedSettings, x.Name) {
+		if slices.Contains(effects.ChangedSettings, x.Name) { // A value that set_config() gets at run time may be NULL, which resets the setting.
 			return shared.PossibleReset
 		}
 	}
 	return shared.NoReset
+}
+
+// HasMoreThanFormats reports whether startup settings are worth protecting from code that Fencepost has not read. Formats such as TimeZone
+// are not, because most drivers send one by themselves, and such code is common too. Together they are ordinary work.
+func HasMoreThanFormats(settings state.Settings) bool {
+	for x := range settings.All {
+		if !slices.Contains(sqltext.ParseTimeSettings, x.Name) {
+			return true
+		}
+	}
+	return false
 }
 
 // checkResetOfStartupSettings records the risk that the statement with r.SideEffects resets a startup setting, for the later checkouts of
@@ -51,7 +62,7 @@ func (r *ChunkForwarder) checkResetOfStartupSettings(facts sqltext.Facts) *pgerr
 	if isHarmless || r.Session.StartupSettings == client.NoSettings {
 		return nil
 	}
-	settings := r.ResultAffectingSettings(r.Session.StartupSettings)
+	settings := r.LoginSettingsOf(r.Session.StartupSettings)
 	if settings == client.NoSettings {
 		return nil
 	}
@@ -59,7 +70,7 @@ func (r *ChunkForwarder) checkResetOfStartupSettings(facts sqltext.Facts) *pgerr
 	if risk == shared.NoReset {
 		return nil
 	}
-	isAdmitted := r.Deps.LoginSettings.Admit(r.Route, settings, risk, r.Now())
+	isAdmitted := r.Deps.LoginSettings.Admit(&r.Session.LoginSettingsPlace, r.Route, settings, risk, r.Now())
 	hasLoggedInWithThem := r.Backend.Login().ClientSettings.WithoutRoleOID() == settings.WithoutRoleOID()
 	switch name := r.SideEffects.ResetSettings.FirstAmong(settings); {
 	case risk < shared.KnownReset, hasLoggedInWithThem:
@@ -70,5 +81,14 @@ func (r *ChunkForwarder) checkResetOfStartupSettings(facts sqltext.Facts) *pgerr
 		return pgerr.ResetNeedsOtherConnection(name)
 	default:
 		return pgerr.TooManyLoginSettings(name)
+	}
+}
+
+// noteResetInSessionMode records that the client's code resets a setting with which its connection has logged in. The set of settings then
+// gives up its place when its clients have left.
+func (l *Lease) noteResetInSessionMode(facts sqltext.Facts, effects *catalog.SideEffects) {
+	settings := l.Session.LoginSettings
+	if effects.ResetSettings != nil && ResetRiskOf(facts, effects, settings, true) == shared.KnownReset {
+		l.Deps.LoginSettings.Admit(&l.Session.LoginSettingsPlace, l.Route, settings, shared.KnownReset, l.Now())
 	}
 }

@@ -6,7 +6,7 @@ import (
 )
 
 // A RESET inside a function restores the server's default if the connection has logged in without the client's value. That is allowed for
-// settings such as work_mem, and can happen in opaque code (reset_risk.go). The inspection after the transaction detects this, and the
+// application_name, and can happen in opaque code (reset_risk.go). The inspection after the transaction detects this, and the
 // client's next lease restores the startup value. This file handles the requests that would otherwise run before then.
 
 // awaitsResetInFunction reports whether the lease waits for the answer to a complete request that may commit, while a function may have run

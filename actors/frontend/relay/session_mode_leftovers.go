@@ -39,6 +39,7 @@ func (r *ChunkForwarder) noteCodeInSessionMode(m *request.Message) {
 		var found catalog.SideEffects
 		r.LastSQL.FindSideEffects(&found, r.CurrentCatalog().Catalog, m.SQLText(), m.Type == wire.MsgParse)
 		r.sessionCode.add(found.Flags)
+		r.noteResetInSessionMode(r.LastSQL.Facts, &found)
 		r.noteSettingUses(r.LastSQL.Facts.Session, found.Flags)
 	}
 }

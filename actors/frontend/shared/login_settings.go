@@ -51,14 +51,37 @@ type loginSettingsOfPool struct {
 type loginSettingsUse struct {
 	risk   ResetRisk // the highest so far
 	usedAt monotime.Time
+	// clients counts the connected clients that were admitted with this set. It needs no lock.
+	clients atomic.Int32
+}
+
+// isVacated reports whether the set needs no place, because its clients have left. It is still remembered, since learning a known reset
+// again can cost a client an error. A guess keeps its place, or else tenants that connect for each request would cost a login each.
+func (u *loginSettingsUse) isVacated() bool { return u.risk == KnownReset && u.clients.Load() == 0 }
+
+// LoginSettingsPlace records with which set a client was admitted last. The zero value means none.
+type LoginSettingsPlace struct{ use *loginSettingsUse }
+
+// Leave must be called when the client disconnects.
+func (p *LoginSettingsPlace) Leave() {
+	if p.use != nil {
+		p.use.clients.Add(-1)
+		p.use = nil
+	}
+}
+
+func (p *LoginSettingsPlace) take(use *loginSettingsUse) {
+	p.Leave()
+	p.use = use
+	use.clients.Add(1)
 }
 
 // IsInUse reports whether any set has ever been admitted. It takes no lock.
 func (r *LoginSettingsRegistry) IsInUse() bool { return r.isInUse.Load() }
 
 // Admit reports whether clients with these settings get server connections that have logged in with them. A set that was admitted earlier
-// needs no risk, unless that was only an UnknownReset.
-func (r *LoginSettingsRegistry) Admit(route *Route, settings state.Settings, risk ResetRisk, now monotime.Time) bool {
+// needs no risk, unless that was only an UnknownReset. place belongs to the client that asks.
+func (r *LoginSettingsRegistry) Admit(place *LoginSettingsPlace, route *Route, settings state.Settings, risk ResetRisk, now monotime.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p := r.pools[route.Pool]
@@ -87,6 +110,7 @@ func (r *LoginSettingsRegistry) Admit(route *Route, settings state.Settings, ris
 	}
 	use.risk = max(use.risk, risk)
 	use.usedAt = now
+	place.take(use)
 	return true
 }
 
@@ -101,18 +125,40 @@ func (p *loginSettingsOfPool) makeRoom(risk ResetRisk, spec *lane.PoolSpec, now 
 		places = max(spec.Size, minPlaces)
 		placesForGuesses = places
 	}
-	if len(p.sets) >= placesForGuesses {
+	p.forgetVacatedBeyond(places)
+	if p.takenPlaces() >= placesForGuesses {
 		// A known reset is forgotten only if its place is needed, because learning it again can cost a client an error.
 		maps.DeleteFunc(p.sets, func(_ state.Settings, use *loginSettingsUse) bool {
-			isExpendable := use.risk < KnownReset || len(p.sets) >= places
-			mustYield := use.risk == UnknownReset && risk > UnknownReset
-			return mustYield || isExpendable && now.Sub(use.usedAt) >= unusedSetAge
+			if use.isVacated() || now.Sub(use.usedAt) < unusedSetAge {
+				return use.risk == UnknownReset && risk > UnknownReset
+			}
+			return use.risk < KnownReset || p.takenPlaces() >= places
 		})
 	}
-	if hasRoom := len(p.sets) < placesForGuesses; hasRoom || risk == UnknownReset {
+	if hasRoom := p.takenPlaces() < placesForGuesses; hasRoom || risk == UnknownReset {
 		return hasRoom
 	}
 	p.crowdedUntil = now.Add(crowdedFor)
 	maps.DeleteFunc(p.sets, func(_ state.Settings, use *loginSettingsUse) bool { return use.risk < KnownReset })
-	return risk == KnownReset && len(p.sets) < places
+	return risk == KnownReset && p.takenPlaces() < places
+}
+
+func (p *loginSettingsOfPool) takenPlaces() (taken int) {
+	for _, use := range p.sets {
+		if !use.isVacated() {
+			taken++
+		}
+	}
+	return taken
+}
+
+// forgetVacatedBeyond bounds the number of vacated sets, because their clients come back to connections of their own without asking for room.
+func (p *loginSettingsOfPool) forgetVacatedBeyond(limit int) {
+	maps.DeleteFunc(p.sets, func(_ state.Settings, use *loginSettingsUse) bool {
+		if !use.isVacated() {
+			return false
+		}
+		limit--
+		return limit < 0
+	})
 }

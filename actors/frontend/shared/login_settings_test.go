@@ -16,7 +16,7 @@ func startRegistry(t *testing.T) (admits func(tenant int, risk ResetRisk, want b
 	return func(tenant int, risk ResetRisk, want bool) {
 		t.Helper()
 		settings := state.MakeSettings([]state.Setting{{Name: "search_path", Value: strconv.Itoa(tenant)}})
-		if got := registry.Admit(route, settings, risk, *now); got != want {
+		if got := registry.Admit(new(LoginSettingsPlace), route, settings, risk, *now); got != want {
 			t.Errorf("tenant %d with risk %d: admitted %v, want %v", tenant, risk, got, want)
 		}
 	}, now
@@ -57,4 +57,20 @@ func TestUnknownResetsTakeOnlySparePlaces(t *testing.T) {
 	admits(5, PossibleReset, true)
 	admits(5, UnknownReset, true)
 	admits(5, NoReset, true)
+}
+
+func TestKnownResetsVacateTheirPlaces(t *testing.T) {
+	var registry LoginSettingsRegistry
+	route := &Route{Spec: &lane.PoolSpec{Size: 8}}
+	for tenant := range 100 {
+		var place LoginSettingsPlace
+		settings := state.MakeSettings([]state.Setting{{Name: "search_path", Value: strconv.Itoa(tenant)}})
+		if !registry.Admit(&place, route, settings, PossibleReset, 1) || !registry.Admit(&place, route, settings, KnownReset, 1) {
+			t.Fatalf("tenant %d has no place, although the others have left", tenant)
+		}
+		place.Leave()
+	}
+	if got := len(registry.pools[route.Pool].sets); got > minPlaces+1 {
+		t.Errorf("%d sets are remembered", got)
+	}
 }

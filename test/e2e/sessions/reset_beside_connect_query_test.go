@@ -68,3 +68,12 @@ func TestConnectQueryRunsWithThePoolsSearchPath(t *testing.T) {
 		l.Command("RECONNECT")
 	}
 }
+
+func TestConnectQueryWritesForAReadOnlyClient(t *testing.T) {
+	t.Parallel()
+	l, _ := newResetLab(t, "", 3, "CREATE TABLE greeted (pid int)", "GRANT ALL ON greeted TO PUBLIC")
+	l.Set("[databases.session]", `connect_query = "INSERT INTO greeted VALUES (pg_backend_pid())"`)
+	c := MustLogin(t, l.Session(), "default_transaction_read_only", "true")
+	c.Asks(t, "SELECT count(*) FROM greeted WHERE pid = pg_backend_pid()", "1")
+	c.Asks(t, "SHOW default_transaction_read_only", "on")
+}

@@ -131,7 +131,7 @@ func TestManyTenantsCostNoLogins(t *testing.T) {
 	login := func(at Place, tenant int) *Raw {
 		return MustLogin(t, at, "search_path", fmt.Sprintf("tenant%d,public", tenant))
 	}
-	for at, places := range map[Place]int{l.Transaction(): poolSize / 2, l.Session(): poolSize} {
+	for _, at := range []Place{l.Transaction(), l.Session()} {
 		pids := map[string]bool{}
 		for range 2 {
 			clear(pids) // In the first round, the pool finds out that it has many tenants.
@@ -147,18 +147,15 @@ func TestManyTenantsCostNoLogins(t *testing.T) {
 		if len(pids) > poolSize {
 			t.Errorf("%s: tenants that reset nothing were served by %d server processes, in a pool of %d", at.Name, len(pids), poolSize)
 		}
+	}
 
-		for tenant := range tenants {
-			c := login(at, tenant)
-			if tenant < places {
-				direct := login(l.Direct(), tenant)
-				answersAlike(t, direct, c, Query("SELECT path(1)"))
-				direct.Terminate()
-			} else {
-				isRefused(t, c, "Z[I]", Query("SELECT path(1)"))
-				c.Asks(t, "SELECT 1", "1")
-			}
-			c.Terminate()
+	for tenant := range tenants { // They all stay connected.
+		c := login(l.Transaction(), tenant)
+		if tenant < poolSize/2 {
+			answersAlike(t, login(l.Direct(), tenant), c, Query("SELECT path(1)"))
+		} else {
+			isRefused(t, c, "Z[I]", Query("SELECT path(1)"))
+			c.Asks(t, "SELECT 1", "1")
 		}
 	}
 }
@@ -208,5 +205,53 @@ func TestResetAfterTheRoleWasRenamed(t *testing.T) {
 		l.SQL(strings.ReplaceAll(ddl, "$role", l.DB+"_tenant"))
 		answersAlike(t, direct, through, Query("SELECT current_user"))
 		isRefused(t, through, "Z[I]", Query("SELECT as_login()"))
+	}
+}
+
+func TestTenantsThatHaveLeftNeedNoPlace(t *testing.T) {
+	t.Parallel()
+	for _, version := range Versions(t, "12", "", "18", "19") {
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			l, _ := newResetLab(t, version, 4, functionThatRuns("path()", "RESET search_path"))
+			for _, at := range []Place{l.Transaction(), l.Session()} {
+				for tenant := range 7 {
+					startup := []string{"search_path", fmt.Sprintf("tenant%d,public", tenant)}
+					direct, through := MustLogin(t, l.Direct(), startup...), MustLogin(t, at, startup...)
+					for _, sql := range []string{"BEGIN", "SELECT 1", "SELECT path()", "COMMIT"} {
+						answersAlike(t, direct, through, Query(sql))
+					}
+					direct.Terminate()
+					through.Terminate()
+				}
+			}
+		})
+	}
+}
+
+func TestCodeResetsTimeoutsAndDefaultsToTheConnectionString(t *testing.T) {
+	t.Parallel()
+	const shown = `concat_ws(' ', current_setting('default_transaction_isolation'), current_setting('default_transaction_read_only'),
+		current_setting('statement_timeout'), current_setting('work_mem'))`
+	for _, version := range Versions(t, "12", "", "18", "19") {
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			l, _ := newResetLab(t, version, 3,
+				"CREATE FUNCTION everything() RETURNS text LANGUAGE plpgsql AS $$BEGIN RESET ALL; RETURN "+shown+"; END$$",
+				"CREATE FUNCTION memory() RETURNS text LANGUAGE plpgsql AS $$BEGIN SET LOCAL work_mem TO DEFAULT; RETURN "+shown+"; END$$")
+			for _, at := range []Place{l.Transaction(), l.Session()} {
+				for _, options := range []string{
+					"-c default_transaction_isolation=serializable -c default_transaction_read_only=on -c default_transaction_deferrable=on",
+					"-c statement_timeout=77s -c work_mem=7MB",
+					"",
+				} {
+					direct, through := MustLogin(t, l.Direct(), "options", options), MustLogin(t, at, "options", options)
+					for _, sql := range []string{"SELECT 1", "SELECT memory()", "SELECT everything()", "SHOW transaction_isolation", "SELECT " + shown} {
+						answersAlike(t, direct, through, Query(sql))
+					}
+					through.Terminate()
+				}
+			}
+		})
 	}
 }
