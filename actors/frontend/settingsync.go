@@ -1,8 +1,6 @@
 package frontend
 
 import (
-	"slices"
-
 	"fencepost/actors/backend"
 	"fencepost/actors/backend/serversession"
 	"fencepost/actors/frontend/client"
@@ -26,9 +24,7 @@ func (f *Frontend) syncSettings() {
 	if f.startup == nil {
 		l.CorrectReportedParams()
 	}
-	if l.Backend.Session.HasFormatDependentPlans() && !f.canReuseCachedConversions() {
-		l.Backend.Session.RequireDiscardPlans()
-	}
+	f.discardUnfitPlans()
 	if f.listening == nil && settingsync.IsInSync(&l.Lease) {
 		f.sendFirstRequest()
 	} else {
@@ -171,20 +167,4 @@ func (f *Frontend) retryAfterFailedPrelude(condition pool.Condition) {
 	}
 	l.NoteFDWCleanupFailed()
 	f.retry(failedPrelude, condition)
-}
-
-// canReuseCachedConversions reports whether the client can use the connection's cached plans. They may contain values, such as timestamptz
-// literals, that were converted under certain format settings, and the client must convert these values in the same way.
-func (f *Frontend) canReuseCachedConversions() bool {
-	b := f.lease.Backend
-	if f.Mode == shared.SessionMode || f.Route.CatalogWatch == nil || f.Route.CatalogWatch.FormatSettingsVary.Load() {
-		return false
-	}
-	// The connection's current formats must match too. If they have changed, code that Fencepost could not analyse may have changed them
-	// before the values were converted.
-	present := serversession.FormatSettings{Params: b.Session.TrackedParams(), Settings: b.Session.UnreportedSettings()}
-	if !b.Session.PlansMatchFormats(present) || !b.Session.PlansMatchFormats(f.session.OutputFormats()) {
-		return false
-	}
-	return !slices.ContainsFunc(f.stashedRequest().Statements, func(s request.Statement) bool { return relay.SetsFormatSetting(s.Facts) })
 }

@@ -21,7 +21,7 @@ type Cache struct {
 	counts  *Counts
 	reading ParseContext
 	path    searchPath
-	// plansDiscardedAt is the Clock at the last DISCARD PLANS of FollowSearchPath, or 0 if that has failed.
+	// plansDiscardedAt is the Clock at the last AppendDiscardPlans, or 0 if that has failed.
 	plansDiscardedAt uint64
 	// hadTemporarySchema is set once the connection has had temporary objects, because the server will not notice the next one.
 	hadTemporarySchema bool

@@ -72,8 +72,8 @@ func (c *Cache) NotePathMayBeUndone() {
 	}
 }
 
-// discardPlansMessages leave the client's unnamed statement and portal alone. The first Close messages remove what an error may have left.
-var discardPlansMessages = func() []byte {
+// DiscardPlansMessages leave the client's unnamed statement and portal alone. The first Close messages remove what an error may have left.
+var DiscardPlansMessages = func() []byte {
 	const name = state.InternalStatementPrefix + "plans"
 	return wire.AppendExecuteAndClose(wire.AppendClosePortalAndStatement(nil, name), name, "DISCARD PLANS")
 }()
@@ -94,9 +94,14 @@ func (n *Names) FollowSearchPath(out []byte, c *Cache, name []byte) []byte {
 	if max(used.parseClock, c.plansDiscardedAt) > o.pathChangedAt {
 		return out
 	}
-	for m := range wire.Messages(discardPlansMessages) {
+	return c.AppendDiscardPlans(out)
+}
+
+// AppendDiscardPlans appends DISCARD PLANS as a part of the client's batch.
+func (c *Cache) AppendDiscardPlans(out []byte) []byte {
+	for m := range wire.Messages(DiscardPlansMessages) {
 		c.sent(conversation.PendingMessage{Type: m.Type, Owner: conversation.OwnerInjectedStatement}, op{discardsPlans: true})
 	}
 	c.plansDiscardedAt = c.store.Clock.Add(1)
-	return append(out, discardPlansMessages...)
+	return append(out, DiscardPlansMessages...)
 }

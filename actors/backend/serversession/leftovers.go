@@ -10,7 +10,8 @@ const (
 	UntrackedSettings Leftovers = 1 << iota
 	// SequenceValues are what currval() and lastval() return.
 	SequenceValues
-	// ConstantFoldedPlans are cached plans in which an IMMUTABLE function was replaced by the value that it had for one client.
+	// ConstantFoldedPlans are cached plans in which an IMMUTABLE function was replaced by the value that it had for one client, or
+	// that were made under one client's planner settings.
 	ConstantFoldedPlans
 	// RandomSeed is the effect of a setseed() in code that Fencepost could not read.
 	RandomSeed
@@ -41,6 +42,7 @@ func (s *State) ChangeClient(id uint64) {
 	s.lastClient = id
 	s.earlierClientLeftovers |= s.lastClientLeftovers
 	s.lastClientLeftovers = 0
+	s.plans.functions.areInherited = s.HasFunctionPlans()
 }
 
 // NoteLeftovers notes the state that the LastClient leaves at the end of a lease. needsReset says that the session has more state than

@@ -93,6 +93,7 @@ func (s *State) NoteCleanedUp(reset string) {
 	}
 	if strings.Contains(reset, "DISCARD ALL") {
 		removed = UntrackedSettings | SequenceValues | ConstantFoldedPlans | UntrackedLocks | UntrackedObjects
+		s.ForgetFunctionPlans()
 	}
 	s.lastClientLeftovers &^= removed
 	s.NoteEarlierLeftoversRemoved(removed)

@@ -68,6 +68,7 @@ type State struct {
 	inspections inspectionStats
 	// planFormats are the settings on which the cached plans may depend. It is zero if they depend on none.
 	planFormats FormatSettings
+	plans       cachedPlans
 
 	// lastKey is the last result of ParseSettingsKey.
 	lastKey cachedParseSettingsKey

@@ -63,7 +63,11 @@ func (r *ChunkForwarder) whyBackendCannotRun(facts sqltext.Facts) *pgerr.Error {
 	if e := r.hideStaleSequenceValues(facts); e != nil || r.IsStopped {
 		return e
 	}
-	return r.checkResetOfStartupSettings(facts)
+	if e := r.checkResetOfStartupSettings(facts); e != nil {
+		return e
+	}
+	r.discardInheritedPlans(facts)
+	return nil
 }
 
 // mustRefusePinning reports whether the last analysed SQL text would pin the client although the settings say pin = "refuse".

@@ -20,8 +20,8 @@ type formatDependentPlans struct {
 	hasSetFormatSetting, FormatsMayHaveChanged bool
 }
 
-// SetsFormatSetting reports whether a text assigns a format setting, such as TimeZone or DateStyle. It excludes DDL, DISCARD and unanalysed
-// texts, which have sqltext.AffectsParsing for other reasons.
+// SetsFormatSetting reports whether a text assigns a format setting such as TimeZone, or a planner setting. It excludes DDL, DISCARD and
+// unanalysed texts, which have sqltext.AffectsParsing for other reasons.
 func SetsFormatSetting(facts sqltext.Facts) bool {
 	return facts.MayAffectSession(sqltext.AffectsParsing) && !facts.Has(sqltext.MayChangeCatalog) && !facts.MayAffectSession(sqltext.MayUnpinSession|sqltext.DeallocatesAll)
 }

@@ -39,6 +39,10 @@ func (r *ChunkForwarder) noteCodeInSessionMode(m *request.Message) {
 		var found catalog.SideEffects
 		r.LastSQL.FindSideEffects(&found, r.CurrentCatalog().Catalog, m.SQLText(), m.Type == wire.MsgParse)
 		r.sessionCode.add(found.Flags)
+		if found.Flags&catalog.RunsDDL != 0 { // The command tag of CREATE TABLE AS does not show that it is DDL.
+			r.noteDDL(catalog.RunsDDL)
+			r.DDL.mustNotifyFleet = true
+		}
 		r.noteResetInSessionMode(r.LastSQL.Facts, &found)
 		r.noteSettingUses(r.LastSQL.Facts.Session, found.Flags)
 	}

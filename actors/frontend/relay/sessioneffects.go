@@ -50,6 +50,7 @@ func (r *ChunkForwarder) noteStatementEffects(facts sqltext.Facts) {
 		r.noteResetsInFunction(facts)
 	}
 	r.noteFormatDependentPlans(facts, r.SideEffects.Flags)
+	r.noteFunctionPlans(facts, r.SideEffects.Flags)
 	reachesSequence := r.SideEffects.Flags&catalog.ReadsCurrval != 0 || r.SideEffects.SequenceKey != 0
 	if reachesSequence || facts.MayAffectSession(sqltext.ReadsCurrval) {
 		r.noteSequenceUse(facts, &r.SideEffects)
