@@ -10,19 +10,24 @@ import (
 	"fencepost/internal/catalog"
 	"fencepost/internal/catalog/catalogcache"
 	"fencepost/internal/eventloop"
+	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/state"
+	"fencepost/internal/wire"
 )
 
 // chooseLoginSettings returns the startup settings with which the server connection for the stashed request must have logged in, so that a
 // reset in a function restores the client's values. It returns client.NoSettings if a shared connection will do, as it usually does.
-func (f *Frontend) chooseLoginSettings() state.Settings {
+// m is the request's first message.
+func (f *Frontend) chooseLoginSettings(m request.Message) state.Settings {
 	code := f.latestCatalog()
 	resetByDatabase := code.UnionOfAllEffects().ResetSettings
 	first := f.attempt.firstText()
 	textMayRunCode := first != nil && (first.Facts.Session != nil || first.Facts.Has(sqltext.SetsLocally))
+	isLongQuery := m.Type == wire.MsgQuery && m.IsTooLongToAnalyse()
 	fearsUnknownCode := f.fearsResetByUnknownCode()
-	mayReset := f.session.InSessionMode || resetByDatabase != nil || textMayRunCode
+	statementMayReset := textMayRunCode || isLongQuery
+	mayReset := f.session.InSessionMode || resetByDatabase != nil || statementMayReset
 	if !mayReset && !fearsUnknownCode && !f.Deps.LoginSettings.IsInUse() {
 		return client.NoSettings
 	}
@@ -40,6 +45,9 @@ func (f *Frontend) chooseLoginSettings() state.Settings {
 		for statement, effects := range f.stashedRequest().SideEffectsByStatement(code) {
 			risk = max(risk, relay.ResetRiskOf(statement.Facts, &effects, settings, code != catalog.NotLoaded))
 		}
+	}
+	if isLongQuery && relay.HasMoreThanFormats(settings) {
+		risk = max(risk, shared.PossibleReset)
 	}
 	if fearsUnknownCode {
 		risk = max(risk, shared.UnknownReset)

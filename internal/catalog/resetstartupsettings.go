@@ -26,6 +26,17 @@ const (
 
 var everySetting = &SettingsResetByCode{[]string{allSettings, "role"}}
 
+// ResetsOf returns the set of the given names, which are as in sqltext.SettingAssignment.
+func ResetsOf(names ...string) (resets *SettingsResetByCode) {
+	for _, name := range names {
+		if name == "session_authorization" {
+			name = "role"
+		}
+		resets = resets.union(&SettingsResetByCode{[]string{name}})
+	}
+	return resets
+}
+
 // union returns the union, which is r itself if other adds nothing.
 func (r *SettingsResetByCode) union(other *SettingsResetByCode) *SettingsResetByCode {
 	hasEverySetting := r != nil && r.Contains(allSettings) && r.Contains("role")
@@ -81,9 +92,6 @@ func isEquivalentToDefault(x state.Setting) bool {
 
 // addSettingReset records a RESET, a SET … TO DEFAULT, or a call of set_config with the value NULL.
 func (r *sqlAnalyzer) addSettingReset(name string, mayBeLocal bool) {
-	if name == "session_authorization" {
-		name = "role"
-	}
 	if mayBeLocal { // A SideEffects value without any flag is dropped, and its ResetSettings with it.
 		r.addEffect(MayChangeParsing, "")
 		if r.body == nil { // addEffect leaves this flag out for the client's own SQL.
@@ -91,8 +99,8 @@ func (r *sqlAnalyzer) addSettingReset(name string, mayBeLocal bool) {
 		}
 	}
 	if r.body != nil {
-		r.body.resetSettings = r.body.resetSettings.union(&SettingsResetByCode{[]string{name}})
+		r.body.resetSettings = r.body.resetSettings.union(ResetsOf(name))
 	} else {
-		r.ResetSettings = r.ResetSettings.union(&SettingsResetByCode{[]string{name}})
+		r.ResetSettings = r.ResetSettings.union(ResetsOf(name))
 	}
 }

@@ -57,8 +57,12 @@ func AnalyzeOversized(text []byte) Facts {
 	f := AnalyzePrepared(text, nil)
 	var search StreamingSetScanner
 	search.Feed(text)
-	if len(search.CustomSettings) > 0 && f.Session != nil {
+	search.Feed([]byte{0})
+	if (len(search.CustomSettings) > 0 || search.MaySetUnlistedName) && f.Session != nil {
 		report := *f.Session
+		if search.MaySetUnlistedName {
+			report.Effects |= LeavesInvisibleState
+		}
 		report.SettingNames = slices.Concat(report.SettingNames, search.CustomSettings)
 		f.Session = &report
 	}

@@ -5,14 +5,24 @@ import "slices"
 // txnScopedSetWords are the words after SET that limit its effect to the current transaction.
 var txnScopedSetWords = []string{"local", "transaction", "constraints"}
 
-// StreamingSetScanner finds out whether a Query that is too long for a Lexer has a LOAD or a session-level SET. It takes the text in
-// pieces, and retains only a little. It looks only at the first words of statements, and skips strings and comments.
+// StreamingSetScanner finds out whether a Query that is too long for a Lexer has a LOAD, a session-level SET or a reset. It takes the
+// text in pieces, and retains only a little. It looks only at the first words of statements and at calls of set_config. It skips comments,
+// and all strings but the body of a DO block.
 type StreamingSetScanner struct {
 	// FoundSetOrLoad is set once a LOAD or a session-level SET was found. It is also set if it is not certain where a string ends.
 	FoundSetOrLoad bool
 	// CustomSettings are the names of the custom settings, and of role, in calls of set_config. pg_settings may not list them.
-	// The search for names ends at a LOAD or a session-level SET, but continues after a quote that follows a backslash.
 	CustomSettings []string
+	// ResetNames are the settings that the text resets, as in SettingAssignment.Name.
+	ResetNames []string
+	// MaySetUnlistedName is set if a computed name or a DO block may set a custom setting that CustomSettings lacks.
+	MaySetUnlistedName bool
+
+	// assignment has the beginning of the present SET, RESET or call of set_config.
+	assignment []byte
+	// block scans the body of the present DO statement, and has isBlock set.
+	block   *StreamingSetScanner
+	isBlock bool
 
 	// followsSetConfig is set from the word set_config to the next comma. argument has the text from the call's parenthesis on.
 	followsSetConfig bool
@@ -52,10 +62,10 @@ const (
 // Feed scans the next piece of the text. A zero byte ends the text, and later bytes are ignored.
 func (s *StreamingSetScanner) Feed(piece []byte) {
 	for _, c := range piece {
-		if s.FoundSetOrLoad && s.within != inUncertainText || s.within == afterText {
+		if s.within == afterText {
 			return
 		}
-		last := s.last
+		last, before := s.last, s.within
 		s.last = c
 		if s.within == inCode {
 			s.scanCodeByte(last, c)
@@ -64,6 +74,12 @@ func (s *StreamingSetScanner) Feed(piece []byte) {
 		}
 		if s.followsSetConfig {
 			s.scanArgumentByte(c)
+		}
+		if len(s.assignment) > 0 {
+			s.scanAssignmentByte(c)
+		}
+		if s.block != nil {
+			s.scanBlockByte(before, last, c)
 		}
 		if c == 0 {
 			s.within = afterText
@@ -110,6 +126,7 @@ func (s *StreamingSetScanner) endName() {
 	if string(s.word) == "set_config" {
 		s.followsSetConfig = true
 		s.argument = s.argument[:0]
+		s.beginAssignment(s.word)
 	}
 	s.word = s.word[:0]
 }
@@ -121,12 +138,20 @@ func (s *StreamingSetScanner) endWord(next byte) {
 	s.endName()
 	switch {
 	case position == afterSet:
-		s.FoundSetOrLoad = next == '.' || !slices.Contains(txnScopedSetWords, string(word))
+		s.FoundSetOrLoad = s.FoundSetOrLoad || next == '.' || !slices.Contains(txnScopedSetWords, string(word))
 	case position == inStatement:
 	case string(word) == "set":
 		s.position = afterSet
+		s.beginAssignment(word)
+	case string(word) == "reset":
+		s.beginAssignment(word)
 	case string(word) == "load":
 		s.FoundSetOrLoad = true
+	case string(word) == "do" && !s.isBlock && s.within == inCode:
+		s.block = &StreamingSetScanner{isBlock: true}
+	}
+	if s.isBlock {
+		s.noteBlockWord(word)
 	}
 }
 
@@ -136,8 +161,7 @@ func (s *StreamingSetScanner) scanEnclosedByte(last, c byte) {
 		if c == '\'' {
 			s.within = inCode
 			if last == '\\' { // Whether the backslash escapes the quote depends on settings and the encoding.
-				s.FoundSetOrLoad = true
-				s.within = inUncertainText
+				s.giveUpOnStrings()
 			}
 		}
 	case inQuotedName:
@@ -162,13 +186,23 @@ func (s *StreamingSetScanner) scanEnclosedByte(last, c byte) {
 	}
 }
 
-// uncertainText takes the next byte of a text in which strings cannot be told from code. Every word set_config counts as a call. A wrong
-// guess only makes the inspection ask for a setting that the client has not changed.
+func (s *StreamingSetScanner) giveUpOnStrings() {
+	s.FoundSetOrLoad = true
+	s.within = inUncertainText
+}
+
+// uncertainText takes the next byte of a text in which strings cannot be told from code. Every word set_config counts as a call, and every
+// semicolon as the end of a statement.
 func (s *StreamingSetScanner) uncertainText(c byte) {
 	if charClasses[c]&(letter|digit) != 0 {
 		s.appendToWord(c)
-	} else {
-		s.endName()
+		return
+	}
+	if len(s.word) > 0 {
+		s.endWord(c)
+	}
+	if c == ';' {
+		s.position = beforeStatement
 	}
 }
 
@@ -224,7 +258,9 @@ func (s *StreamingSetScanner) dollarTag(last, c byte) {
 		s.matched = 0
 	case charClasses[c]&letter != 0, charClasses[c]&digit != 0 && last != '$':
 		s.word = append(s.word, c)
-		s.FoundSetOrLoad = len(s.word) > MaxNameBytes
+		if len(s.word) > MaxNameBytes {
+			s.giveUpOnStrings()
+		}
 	default: // The $ began a parameter.
 		s.word = s.word[:0]
 		s.within = inCode

@@ -60,3 +60,41 @@ func TestSetSearchFindsCustomSettingsAfterBackslash(t *testing.T) {
 		}
 	}
 }
+
+func scanByteByByte(sql string) (search StreamingSetScanner) {
+	for _, c := range []byte(sql + "\x00") {
+		search.Feed([]byte{c})
+	}
+	return search
+}
+
+func TestSetSearchFindsResets(t *testing.T) {
+	for sql, want := range map[string][]string{
+		"SET a = 1; RESET ALL; reset App.B; SET LOCAL TIME ZONE DEFAULT":                             {"all", "app.b", "timezone"},
+		"SELECT set_config('a', NULL, true), set_config('b', 'null', true)":                          {"a"},
+		"DO $x$BEGIN RESET a; IF b THEN SET c TO DEFAULT; END IF; END$x$; RESET d":                   {"a", "c", "d"},
+		"DO LANGUAGE plpgsql 'BEGIN PERFORM ''; RESET a;'', set_config(''b'', NULL, false); END'":    {"b"},
+		`SELECT 'C:\', '; reset all counters'; RESET a`:                                              {"a"},
+		"UPDATE t SET role = DEFAULT; ALTER ROLE r RESET ALL; SELECT '; RESET a;', $$; RESET b;$$":   nil,
+		"CREATE FUNCTION f() AS $$BEGIN RESET a; END$$; DO $$BEGIN UPDATE t SET b = DEFAULT; END$$;": nil,
+	} {
+		if got := scanByteByByte(sql).ResetNames; !slices.Equal(got, want) {
+			t.Errorf("%s: found %q, want %q", sql, got, want)
+		}
+	}
+}
+
+func TestSetSearchFindsUnlistedNames(t *testing.T) {
+	for sql, want := range map[string]bool{
+		"SELECT set_config('app.' || 'a', '1', false)":                                      true,
+		"DO $$BEGIN SET app.a = 1; END$$":                                                   true,
+		"DO 'BEGIN EXECUTE sql; END'":                                                       true,
+		"SELECT set_config($1, $2, true), set_config('app.a', b, false)":                    false,
+		"DO $$BEGIN UPDATE t SET a = 1; PERFORM set_config('app.a', '1', false); END$$":     false,
+		"INSERT INTO t VALUES ('set_config(a, b, false)') ON CONFLICT DO UPDATE SET a = ''": false,
+	} {
+		if got := scanByteByByte(sql).MaySetUnlistedName; got != want {
+			t.Errorf("%s: got %t", sql, got)
+		}
+	}
+}

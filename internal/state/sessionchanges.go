@@ -151,14 +151,18 @@ func (c *PossibleChanges) MayHaveEffect(d sqltext.SessionEffects) bool {
 func (c *PossibleChanges) BeginLongQuery() { c.longQuery = sqltext.StreamingSetScanner{} }
 
 // ScanLongQueryFragment looks for SET and LOAD in the next fragment of a Query that is too long to be analysed. Call it before the fragment
-// is sent.
-func (c *PossibleChanges) ScanLongQueryFragment(piece []byte) {
+// is sent. It returns the names of the settings that the Query resets, as far as it has arrived.
+func (c *PossibleChanges) ScanLongQueryFragment(piece []byte) (resetNames []string) {
 	c.longQuery.Feed(piece)
 	c.AddStatement(&sqltext.SessionReport{SettingNames: c.longQuery.CustomSettings}, func(string) bool { return false })
 	c.longQuery.CustomSettings = nil
 	if c.longQuery.FoundSetOrLoad {
 		c.effects |= sqltext.TooLongAndMaySet
 	}
+	if c.longQuery.MaySetUnlistedName {
+		c.addEffects(sqltext.LeavesInvisibleState)
+	}
+	return c.longQuery.ResetNames
 }
 
 // NoteAnswers updates the changes when answers arrive from the server. sawSetTag says that an answer had the command tag SET or LOAD. After

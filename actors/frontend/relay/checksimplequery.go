@@ -19,6 +19,7 @@ func (r *ChunkForwarder) editQuery(m request.Message) *pgerr.Error {
 	}
 	if m.IsTooLongToAnalyse() {
 		r.SideEffects = r.CurrentCatalog().sideEffectsOfUnreadText()
+		r.SideEffects.ResetSettings = r.resetsOfLongQuery(m)
 	} else {
 		r.LookUpSideEffects(m.Body, false)
 	}

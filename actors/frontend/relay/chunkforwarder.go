@@ -119,9 +119,17 @@ func (r *ChunkForwarder) processRestOfMessage() *pgerr.Error {
 }
 
 func (r *ChunkForwarder) processFragment() *pgerr.Error {
+	before := *r.scanner
 	piece, n, err := r.scanner.Next(r.Chunk[r.ChunkOffset:])
 	if err != nil {
 		return pgerr.As(err)
+	}
+	if !piece.First && r.isInLongQuery {
+		if e := r.checkLongQueryFragment(piece.Body); e != nil {
+			*r.scanner = before // The server never gets the end of the Query, so it runs nothing, and its connection is closed.
+			return e
+		}
+		r.isInLongQuery = !piece.Last
 	}
 	r.ChunkOffset += n
 	if piece.Last && conversation.MessageRunsCode[piece.Type] {
@@ -129,10 +137,6 @@ func (r *ChunkForwarder) processFragment() *pgerr.Error {
 	}
 	if r.longParse != nil {
 		r.continueLongParse(&piece)
-	}
-	if !piece.First && r.isInLongQuery {
-		r.Session.UninspectedChanges.ScanLongQueryFragment(piece.Body)
-		r.isInLongQuery = !piece.Last
 	}
 	if !r.Replay.IsRepeatingTransaction {
 		r.recordFragmentStats(&piece)

@@ -7,6 +7,7 @@ import (
 	"fencepost/actors/frontend/shared"
 	"fencepost/internal/catalog"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/state"
 )
@@ -82,6 +83,25 @@ func (r *ChunkForwarder) checkResetOfStartupSettings(facts sqltext.Facts) *pgerr
 	default:
 		return pgerr.TooManyLoginSettings(name)
 	}
+}
+
+// resetsOfLongQuery returns the resets in a Query that is too long to be analysed, if all of it has arrived. Otherwise
+// checkLongQueryFragment finds them.
+func (l *Lease) resetsOfLongQuery(m request.Message) *catalog.SettingsResetByCode {
+	if !m.IsComplete() || l.Session.StartupSettings == client.NoSettings {
+		return nil
+	}
+	var scanner sqltext.StreamingSetScanner
+	scanner.Feed(m.Body)
+	return catalog.ResetsOf(scanner.ResetNames...)
+}
+
+// checkLongQueryFragment scans a further fragment of a long Query. The server has the beginning already, so the Query cannot be replaced
+// any more, and an error ends the session.
+func (r *ChunkForwarder) checkLongQueryFragment(body []byte) *pgerr.Error {
+	resetNames := r.Session.UninspectedChanges.ScanLongQueryFragment(body)
+	r.SideEffects = catalog.SideEffects{ResetSettings: catalog.ResetsOf(resetNames...)}
+	return r.checkResetOfStartupSettings(sqltext.Facts{})
 }
 
 // noteResetInSessionMode records that the client's code resets a setting with which its connection has logged in. The set of settings then
