@@ -2,7 +2,9 @@ package frontend
 
 import (
 	"fencepost/actors/frontend/client"
+	"fencepost/actors/lane"
 	"fencepost/internal/monotime"
+	"fencepost/internal/request"
 	"fencepost/internal/state"
 )
 
@@ -28,6 +30,24 @@ func (f *Frontend) matchClientDefaults() (hasChanged bool) {
 		session.Defaults = theirs
 	}
 	return session.Settings != before
+}
+
+// hasLoggedInWithEndedDefaults reports whether the granted connection has logged in with defaults that the client has kept, and that a
+// RECONNECT has ended since. The connection would hide the new defaults.
+func (f *Frontend) hasLoggedInWithEndedDefaults(m *lane.Granted) bool {
+	kept, theirs := f.session.KeptDefaults, m.Backend.Login().Defaults
+	if kept == nil || m.ReconnectedAt <= f.session.DefaultsTakenAt {
+		return false
+	}
+	return theirs.IsKnown() && theirs.PacketHasAny(kept.Values)
+}
+
+// checkOutWithoutKeptDefaults repeats the waiting checkout. The client takes the defaults of the connection that it then gets.
+func (f *Frontend) checkOutWithoutKeptDefaults() {
+	f.session.ChangeSettings(f.session.KeptDefaults.Release)
+	f.session.KeptDefaults = nil
+	first, _ := request.FirstMessage(f.Conn.Stashed())
+	f.repeatCheckoutWith(f.chooseLoginSettings(first))
 }
 
 // mayHaveOutdatedLoginResponse reports whether this is the client's first connection, and the defaults may have changed before the client

@@ -93,11 +93,15 @@ func (f *Frontend) hasLoggedInWithNamesake(b *backend.Backend) bool {
 // new login the same session any more, as after a rename of its role. On a direct connection, its session would go on too.
 func (f *Frontend) checkOutSharedInstead() {
 	f.session.LoginSettingsAreInvalid = true
-	f.session.LoginSettings = client.NoSettings
 	f.checkStatementsInSessionMode()
+	f.repeatCheckoutWith(client.NoSettings)
+}
+
+func (f *Frontend) repeatCheckoutWith(loginSettings state.Settings) {
+	f.session.SetLoginSettings(loginSettings)
 	f.req++
 	f.attempt.Req = f.req
-	f.attempt.LoginSettings = client.NoSettings
+	f.attempt.LoginSettings = loginSettings
 	f.lane.Send(f.Root, &f.attempt.Checkout)
 }
 

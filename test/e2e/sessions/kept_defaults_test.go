@@ -158,3 +158,18 @@ func TestDefaultsThatFollowTheServer(t *testing.T) {
 	c.Asks(t, "SHOW default_text_search_config", l.Value("SHOW default_text_search_config"))
 	c.Asks(t, "SHOW transaction_isolation", "serializable")
 }
+
+// The function makes the client's connections log in with the defaults that it keeps.
+func TestReconnectEndsDefaultsThatAConnectionHasLoggedInWith(t *testing.T) {
+	t.Parallel()
+	const show = "SELECT current_setting('search_path') FROM resets()"
+	l := newDefaultsLab(t, "", false)
+	l.SQL("CREATE FUNCTION resets() RETURNS void LANGUAGE plpgsql AS 'BEGIN RESET ALL; END'")
+	l.alter("ROLE SET search_path = old, public")
+	c := l.login(l.Transaction())
+	l.alter("ROLE SET search_path = new, public")
+	l.KnowsCatalog(c)
+	c.Asks(t, show, "old, public")
+	l.Command("RECONNECT")
+	c.Asks(t, show, "new, public")
+}
