@@ -16,7 +16,6 @@ const (
 	emptyForNull          listed = "may read as `''` instead of NULL"
 	nullForEmpty          listed = "may read as NULL instead of `''`"
 	respelledList         listed = "reads as `a, b`"
-	serverValueAfterReset listed = "Inside of a function, `RESET`"
 	lostNumbers           listed = "they can fail with 55000"
 	processNumber         listed = "`pg_backend_pid()` can change between transactions"
 	sharedStatements      listed = "`pg_prepared_statements`"
@@ -42,7 +41,6 @@ var accepted = []struct {
 	{emptyForNull, "an empty value where the direct session has NULL"},
 	{nullForEmpty, "NULL where the direct session has an empty value"},
 	{respelledList, "that spelling of search_path, after a reset in the same transaction or the same write"},
-	{serverValueAfterReset, "the server's work_mem for that of the startup packet, in the transaction that called the function"},
 	{processNumber, "a number that is constant within a transaction, and that no other open transaction has"},
 	{sharedStatements, "only texts that the same client has parsed, and Fencepost's own"},
 	{recreatedType, "the error for a changed result type, where the direct session fails because the old type is gone"},

@@ -120,17 +120,6 @@ func TestOnlyTheDocumentedResultIsAccepted(t *testing.T) {
 				"the spelling in a later statement": forgeLine(1, compactList, spacedList),
 			},
 		},
-		"RESET in a function": {
-			serverValueAfterReset,
-			Script{Pool: 2, Code: true, Setup: resetInFunction.setup, Logins: []int{optionsLogin}, Steps: []Step{
-				queries(0, callReset.sql),
-				queries(0, readWorkMem.sql),
-			}},
-			map[string]forgery{
-				"another value": forgeLine(0, serverWorkMem, "7MB"),
-				"the server's value in a later transaction": forgeLine(1, loginWorkMem, serverWorkMem),
-			},
-		},
 		"lastval": {
 			lostNumbers,
 			Script{Pool: 1, Code: true, Setup: lastNumbers.setup, Logins: twoClients, Steps: []Step{

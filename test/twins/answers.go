@@ -30,7 +30,6 @@ var answerRules = []struct {
 	{emptyForNull, (*replay).isEmptyForNull},
 	{nullForEmpty, (*replay).isNullForEmpty},
 	{respelledList, (*replay).isRespelledList},
-	{serverValueAfterReset, (*replay).isServerValueAfterReset},
 	{processNumber, (*replay).isOwnServerProcess},
 	{sharedStatements, (*replay).isListOfSharedStatements},
 	{recreatedType, (*replay).isErrorForRecreatedType},
@@ -88,12 +87,6 @@ func (r *replay) isRespelledList(d *Difference, in circumstances) bool {
 func resetsSearchPath(sql string) bool {
 	ways := []string{"RESET search_path", "RESET ALL", "search_path TO DEFAULT", "DISCARD ALL"}
 	return slices.ContainsFunc(ways, func(way string) bool { return strings.Contains(sql, way) })
-}
-
-// isServerValueAfterReset accepts the server's work_mem from a RESET in a function to the end of that transaction.
-func (r *replay) isServerValueAfterReset(d *Difference, in circumstances) bool {
-	functionHasReset := in.sql == callReset.sql || slices.Contains(in.transaction, callReset.sql)
-	return functionHasReset && d.isOnly(strconv.Quote(serverWorkMem), strconv.Quote(loginWorkMem))
 }
 
 // isOwnServerProcess accepts any process number that stays the same within a transaction, and that no open transaction of

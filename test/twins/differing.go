@@ -1,6 +1,6 @@
 package twins
 
-// The subjects of this file bring about differences that docs/drivers.md lists. A script has only one of them and no other
+// The subjects of this file can bring about differences that docs/drivers.md lists. A script has only one of them and no other
 // subject, because the statements of other subjects could store a value that differs.
 var differingSubjects = []*subject{&undeclaredSetting, &listSpelling, &resetInFunction, &serverProcess}
 
@@ -47,11 +47,8 @@ var listSpelling = subject{
 	moves:      []move{inTurn(6, resetPath, readPath), inOneBatch(6, resetPath, readPath)},
 }
 
-// The values of work_mem in the startup packet optionsLogin, and on the server.
-const (
-	loginWorkMem  = "2MB"
-	serverWorkMem = "4MB"
-)
+// loginWorkMem is the value of work_mem in the startup packet optionsLogin.
+const loginWorkMem = "2MB"
 
 var (
 	callReset   = touches(`SELECT common.reset_work_mem()`)
