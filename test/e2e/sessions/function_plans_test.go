@@ -52,6 +52,7 @@ func TestFunctionIsPlannedUnderTheClientsSettings(t *testing.T) {
 			l := newPlansLab(t, version)
 			for name, requests := range map[string][][]pgproto3.FrontendMessage{
 				"SET":        {simple("SET enable_seqscan = off"), simple(call)},
+				"pinned":     {simple("PREPARE p AS SELECT"), simple("SET enable_seqscan = off"), simple(call), simple("DEALLOCATE p")},
 				"one text":   {simple(set + ";" + call)},
 				"later":      {simple("BEGIN"), simple("SELECT 1"), simple(set), simple(call), simple("COMMIT")},
 				"extended":   {extended("BEGIN"), extended("SELECT 1"), extended(set), extended(call), extended("COMMIT")},
