@@ -55,8 +55,8 @@ type loginSettingsUse struct {
 	clients atomic.Int32
 }
 
-// isVacated reports whether the set needs no place, because its clients have left. It is still remembered, since learning a known reset
-// again can cost a client an error. A guess keeps its place, or else tenants that connect for each request would cost a login each.
+// isVacated reports whether the clients of a known reset have left. The set is still remembered, since learning it again can cost a client
+// an error.
 func (u *loginSettingsUse) isVacated() bool { return u.risk == KnownReset && u.clients.Load() == 0 }
 
 // LoginSettingsPlace records with which set a client was admitted last. The zero value means none.
@@ -125,40 +125,31 @@ func (p *loginSettingsOfPool) makeRoom(risk ResetRisk, spec *lane.PoolSpec, now 
 		places = max(spec.Size, minPlaces)
 		placesForGuesses = places
 	}
-	p.forgetVacatedBeyond(places)
-	if p.takenPlaces() >= placesForGuesses {
+	if p.takenPlaces(places) >= placesForGuesses {
 		// A known reset is forgotten only if its place is needed, because learning it again can cost a client an error.
 		maps.DeleteFunc(p.sets, func(_ state.Settings, use *loginSettingsUse) bool {
-			if use.isVacated() || now.Sub(use.usedAt) < unusedSetAge {
+			if now.Sub(use.usedAt) < unusedSetAge {
 				return use.risk == UnknownReset && risk > UnknownReset
 			}
-			return use.risk < KnownReset || p.takenPlaces() >= places
+			return use.risk < KnownReset || p.takenPlaces(places) >= places
 		})
 	}
-	if hasRoom := p.takenPlaces() < placesForGuesses; hasRoom || risk == UnknownReset {
+	if hasRoom := p.takenPlaces(places) < placesForGuesses; hasRoom || risk == UnknownReset {
 		return hasRoom
 	}
 	p.crowdedUntil = now.Add(crowdedFor)
 	maps.DeleteFunc(p.sets, func(_ state.Settings, use *loginSettingsUse) bool { return use.risk < KnownReset })
-	return risk == KnownReset && p.takenPlaces() < places
+	return risk == KnownReset && p.takenPlaces(places) < places
 }
 
-func (p *loginSettingsOfPool) takenPlaces() (taken int) {
+// takenPlaces counts the sets, except for up to maxVacated vacated ones. Without that bound, hundreds of tenants that connect for each
+// request would cost a server login each time.
+func (p *loginSettingsOfPool) takenPlaces(maxVacated int) int {
+	vacated := 0
 	for _, use := range p.sets {
-		if !use.isVacated() {
-			taken++
+		if use.isVacated() {
+			vacated++
 		}
 	}
-	return taken
-}
-
-// forgetVacatedBeyond bounds the number of vacated sets, because their clients come back to connections of their own without asking for room.
-func (p *loginSettingsOfPool) forgetVacatedBeyond(limit int) {
-	maps.DeleteFunc(p.sets, func(_ state.Settings, use *loginSettingsUse) bool {
-		if !use.isVacated() {
-			return false
-		}
-		limit--
-		return limit < 0
-	})
+	return len(p.sets) - min(vacated, maxVacated)
 }

@@ -62,15 +62,19 @@ func TestUnknownResetsTakeOnlySparePlaces(t *testing.T) {
 func TestKnownResetsVacateTheirPlaces(t *testing.T) {
 	var registry LoginSettingsRegistry
 	route := &Route{Spec: &lane.PoolSpec{Size: 8}}
-	for tenant := range 100 {
+	visits := func(tenant int, now monotime.Time) bool {
 		var place LoginSettingsPlace
+		defer place.Leave()
 		settings := state.MakeSettings([]state.Setting{{Name: "search_path", Value: strconv.Itoa(tenant)}})
-		if !registry.Admit(&place, route, settings, PossibleReset, 1) || !registry.Admit(&place, route, settings, KnownReset, 1) {
-			t.Fatalf("tenant %d has no place, although the others have left", tenant)
-		}
-		place.Leave()
+		return registry.Admit(&place, route, settings, KnownReset, now)
 	}
-	if got := len(registry.pools[route.Pool].sets); got > minPlaces+1 {
-		t.Errorf("%d sets are remembered", got)
+	start := monotime.Time(1)
+	for tenant := range 100 {
+		if got, want := visits(tenant, start), tenant < 2*minPlaces; got != want {
+			t.Errorf("tenant %d: admitted %v, want %v", tenant, got, want)
+		}
+	}
+	if !visits(100, start.Add(unusedSetAge)) {
+		t.Error("sets that have been unused for long still take the places")
 	}
 }

@@ -124,14 +124,14 @@ func isRefused(t *testing.T, c *Raw, end string, request ...pgproto3.FrontendMes
 
 func TestManyTenantsCostNoLogins(t *testing.T) {
 	t.Parallel()
-	const tenants, poolSize = 16, 8
+	const tenants, poolSize = 20, 8
 	l, _ := newResetLab(t, "", poolSize,
 		functionThatRuns("path(int)", "RESET search_path"), functionThatRuns("runs(sql text)", "EXECUTE sql"),
 		functionThatRuns("other()", "RESET app.other"), "CREATE TABLE t AS SELECT 1 AS path", "GRANT ALL ON t TO PUBLIC")
 	login := func(at Place, tenant int) *Raw {
 		return MustLogin(t, at, "search_path", fmt.Sprintf("tenant%d,public", tenant))
 	}
-	for _, at := range []Place{l.Transaction(), l.Session()} {
+	for at, places := range map[Place]int{l.Transaction(): poolSize / 2, l.Session(): poolSize} {
 		pids := map[string]bool{}
 		for range 2 {
 			clear(pids) // In the first round, the pool finds out that it has many tenants.
@@ -147,15 +147,18 @@ func TestManyTenantsCostNoLogins(t *testing.T) {
 		if len(pids) > poolSize {
 			t.Errorf("%s: tenants that reset nothing were served by %d server processes, in a pool of %d", at.Name, len(pids), poolSize)
 		}
-	}
 
-	for tenant := range tenants { // They all stay connected.
-		c := login(l.Transaction(), tenant)
-		if tenant < poolSize/2 {
-			answersAlike(t, login(l.Direct(), tenant), c, Query("SELECT path(1)"))
-		} else {
-			isRefused(t, c, "Z[I]", Query("SELECT path(1)"))
-			c.Asks(t, "SELECT 1", "1")
+		for tenant := range tenants {
+			c := login(at, tenant)
+			if tenant < 2*places { // The second half takes the places of tenants that have left.
+				direct := login(l.Direct(), tenant)
+				answersAlike(t, direct, c, Query("SELECT path(1)"))
+				direct.Terminate()
+			} else {
+				isRefused(t, c, "Z[I]", Query("SELECT path(1)"))
+				c.Asks(t, "SELECT 1", "1")
+			}
+			c.Terminate()
 		}
 	}
 }
