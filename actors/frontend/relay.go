@@ -20,6 +20,7 @@ func (f *Frontend) activeData(p []byte) {
 			f.stashPending = true
 			f.advanceAfterAnswer()
 		}
+	case l.HasUncheckedInsert() && f.tryCheckInsertBefore(p):
 	case l.HasStaleSequenceValues() && f.mustDiscardSequencesBefore(p):
 		f.Conn.Stash(p)
 		f.discardSequences()

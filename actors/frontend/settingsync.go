@@ -71,11 +71,34 @@ func (f *Frontend) neededSettingsChange() settingsync.Change {
 // client, and needs the DISCARD SEQUENCES that was left out when the lease began.
 func (f *Frontend) mustDiscardSequencesBefore(p []byte) bool {
 	l := f.lease
-	isIdle := l.Server.Idle() && f.hasNothingInFlight() && !l.Backend.HasPrelude()
-	if !isIdle || !f.isAtOrdinaryWork() || l.standbyRead != nil {
+	if !l.Server.Idle() || !f.isReadyForSequenceQuery() {
+		return false
+	}
+	if l.KnowsOwnSequences() && l.OnlyReadsSequences(p) {
 		return false
 	}
 	return !f.sequenceHold().MayKeepCachedNumbers(l.AnalyseRequest(p), false)
+}
+
+// tryCheckInsertBefore finds out which sequence values are the client's own, if the request at the start of p reads one. It reports
+// whether the request waits for that.
+func (f *Frontend) tryCheckInsertBefore(p []byte) bool {
+	if !f.isReadyForSequenceQuery() || !f.lease.OnlyReadsSequences(p) {
+		return false
+	}
+	check := f.lease.NewInsertCheck()
+	if check == nil {
+		return false
+	}
+	f.Conn.Stash(p)
+	f.runFeatureQuery(check, (*Frontend).resumeAfterInternalQuery)
+	return true
+}
+
+// isReadyForSequenceQuery reports whether an internal query about sequences can run before the client's next request.
+func (f *Frontend) isReadyForSequenceQuery() bool {
+	isAtRest := f.hasNothingInFlight() && !f.lease.Backend.HasPrelude()
+	return isAtRest && f.isAtOrdinaryWork() && f.lease.standbyRead == nil
 }
 
 func (f *Frontend) discardSequences() {

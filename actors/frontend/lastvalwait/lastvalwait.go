@@ -122,7 +122,7 @@ func (h *BackendHold) NoteSequenceUse(use relay.SequenceUse) {
 		session.LastNextvalSource = use.NextvalSourceID
 		session.PreferLastBackendLeases = client.MaxPreferLastBackendLeases
 		h.state = noHold
-		if !use.IsAmongOthersValues && h.isWorthHolding(use.NextvalSourceID) {
+		if !use.IsUnreadable && h.isWorthHolding(use.NextvalSourceID) {
 			h.state = holdWanted
 		}
 		return

@@ -25,6 +25,8 @@ type sequenceCalls struct {
 	// hasDiscardInBatch is set once a DISCARD SEQUENCES was added to the batch with the number discardBatch.
 	hasDiscardInBatch bool
 	discardBatch      uint32
+	// insert is nil until an INSERT has run among other clients' values.
+	insert *insertAmongOthers
 }
 
 // HasStaleSequenceValues reports whether currval() or lastval() on this connection could return another client's value, or an outdated
@@ -62,7 +64,7 @@ func (r *ChunkForwarder) hideStaleSequenceValues(facts sqltext.Facts) *pgerr.Err
 	if calls.followsDiscard || !r.HasStaleSequenceValues() || willNotRun {
 		return nil
 	}
-	if !r.NeedsSequenceDiscard(effects) {
+	if !r.NeedsSequenceDiscard(effects) || r.readsValueOfOwnInsert() {
 		return nil
 	}
 	needsOwnValue := calls.hasCalledNextval && effects.Flags&catalog.ReadsCurrval != 0 && effects.SequenceKey == 0
@@ -117,7 +119,7 @@ func (l *Lease) noteSequenceUse(facts sqltext.Facts, effects *catalog.SideEffect
 	case facts.MayAffectSession(sqltext.ReadsCurrval) || readsValue && effects.SequenceKey == 0:
 		l.activator.OnSequenceUse(SequenceUse{CallsCurrval: true, ReturnsCurrval: facts.Kind == sqltext.KindSelect, DefinesCurrvalCaller: definesReader})
 	case effects.SequenceKey != 0:
-		l.activator.OnSequenceUse(SequenceUse{NextvalSourceID: effects.SequenceKey, IsAmongOthersValues: l.runsAmongOthersValues()})
+		l.activator.OnSequenceUse(SequenceUse{NextvalSourceID: effects.SequenceKey, IsUnreadable: l.runsAmongOthersValues() && !l.followsInsert()})
 	}
 }
 
@@ -165,6 +167,6 @@ type SequenceUse struct {
 	// NextvalSourceID identifies the table or function through which the statement calls nextval(). It is set only if CallsCurrval is
 	// false.
 	NextvalSourceID uint32
-	// IsAmongOthersValues is true if that call runs on a connection with stale sequence values, so that its own value cannot be read later.
-	IsAmongOthersValues bool
+	// IsUnreadable is true if the value of that call cannot be told from stale sequence values, so that it cannot be read later.
+	IsUnreadable bool
 }

@@ -53,6 +53,7 @@ func (r *ChunkForwarder) noteStatementEffects(facts sqltext.Facts) {
 	r.noteFunctionPlans(facts, r.SideEffects.Flags)
 	reachesSequence := r.SideEffects.Flags&catalog.ReadsCurrval != 0 || r.SideEffects.SequenceKey != 0
 	if reachesSequence || facts.MayAffectSession(sqltext.ReadsCurrval) {
+		r.noteInsertAmongOthers()
 		r.noteSequenceUse(facts, &r.SideEffects)
 	}
 }

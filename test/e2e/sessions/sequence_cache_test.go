@@ -1,7 +1,9 @@
 package sessions
 
 import (
+	"fmt"
 	"strconv"
+	"strings"
 	"testing"
 
 	. "fencepost/test/e2e"
@@ -88,9 +90,9 @@ func TestClientsThatNeverAskKeepCachedNumbers(t *testing.T) {
 			insertTwelve()
 			Same(t, "the last key, as in one direct session", lastKey(), 12)
 
-			// The first call comes too late, but the retry works.
+			// The first call in an expression comes too late, but the retry works.
 			two.Does(t, "BEGIN", insertOrder)
-			two.Says(t, "E[55000] Z[E]", Query("SELECT lastval()"))
+			two.Says(t, "E[55000] Z[E]", Query("SELECT lastval() + 0"))
 			two.Does(t, "ROLLBACK", "BEGIN", insertOrder)
 			two.Asks(t, "SELECT lastval()", "1001")
 			two.Does(t, "COMMIT")
@@ -121,6 +123,59 @@ func TestNewClientsReadTheirCachedValues(t *testing.T) {
 				c.Asks(t, []string{"SELECT lastval()", runRule}[round/3], key)
 				c.Does(t, "COMMIT")
 				c.Terminate()
+			}
+		})
+	}
+}
+
+func TestFirstReadAfterAnInsertAmongCachedValues(t *testing.T) {
+	t.Parallel()
+	const lastval, insertNote = "SELECT lastval()", "INSERT INTO items (note) VALUES ('a')"
+	cases := []struct {
+		key, before, insert, read string
+		isExtended                bool
+		want                      string
+	}{
+		{key: "serial", insert: insertNote, read: lastval, want: "D[1]"},
+		{key: "serial", before: "BEGIN", insert: insertNote, read: lastval, want: "D[1]"},
+		{key: "int GENERATED ALWAYS AS IDENTITY (CACHE 50)", insert: "INSERT INTO items DEFAULT VALUES", read: lastval, isExtended: true, want: "D[1]"},
+		{key: "serial", insert: "INSERT INTO public.items VALUES (DEFAULT, 'a')", read: "SELECT CURRVAL('items_id_seq') AS id", want: "D[1]"},
+		{key: "serial", insert: "INSERT INTO items (note, id) VALUES (concat(1, 2), DEFAULT)", read: "SELECT currval('public.items_id_seq')", want: "D[1]"},
+		{key: "serial", insert: insertNote, read: "SELECT currval('orders_id_seq')", want: "E[55000]"},
+		{key: "serial", insert: "INSERT INTO items (ID) VALUES (7)", read: lastval, want: "E[55000]"},
+		{key: "serial", insert: "INSERT INTO items VALUES (7)", read: lastval, isExtended: true, want: "E[55000]"},
+		{key: "serial", insert: "INSERT INTO items (note, id) VALUES ((ROW('a'::text, 7)).*)", read: lastval, want: "E[55000]"},
+		{key: "serial", insert: insertNote + " LIMIT 0", read: lastval, want: "E[55000]"},
+		{key: "serial", insert: "INSERT INTO items (note) VALUES (1/0)", read: lastval, want: "E[55000]"},
+	}
+	for _, version := range Versions(t, "12", "", "18", "19") {
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			l := NewLab(t, version, "default_pool_size = 1", CatalogStaysKnown, `lastval_wait = "10s"`)
+			l.SQL("CREATE TABLE orders (id serial); ALTER SEQUENCE orders_id_seq CACHE 1000 RESTART 100")
+			// Each run has a table of its own. An earlier INSERT there shows Fencepost that nobody reads its values.
+			for i := range 2 * len(cases) {
+				l.SQL(fmt.Sprintf("CREATE TABLE items%d (gone int, id %s, note text); ALTER TABLE items%[1]d DROP gone", i, cases[i/2].key))
+			}
+			l.SQL("GRANT ALL ON ALL TABLES IN SCHEMA public TO PUBLIC; GRANT ALL ON ALL SEQUENCES IN SCHEMA public TO PUBLIC")
+			l.KnowsCatalog(MustLogin(t, l.Transaction()))
+			for i := range 2 * len(cases) {
+				test, at := cases[i/2], []Place{l.Direct(), l.Transaction()}[i%2]
+				named := strings.NewReplacer("items", "items"+strconv.Itoa(i)).Replace
+				other, c := MustLogin(t, at), MustLogin(t, at)
+				other.Does(t, named("INSERT INTO items SELECT WHERE false"), "SELECT 1", insertOrder, "SELECT 1")
+				var answers string
+				for _, sql := range []string{test.before, named(test.insert), named(test.read)} {
+					request := Script(Query(sql))
+					if test.isExtended {
+						request = Script(Run(sql), Sync)
+					}
+					var err error
+					answers, err = c.Exchange(1, request...)
+					Must(t, err)
+				}
+				Mentions(t, at.Name+": "+test.insert, answers, test.want)
+				c.Does(t, "ROLLBACK")
 			}
 		})
 	}
