@@ -12,18 +12,31 @@ func (c *Cache) NoteNewClient() { c.clientSince = c.since }
 // pg_prepared_statements does not show it. Its owners parse it again when they need it. Unsure must be false.
 func (n *Names) CloseOtherClients(out []byte, c *Cache) []byte {
 	own := make(map[*Statement]bool, len(n.byName))
-	for _, name := range slices.Sorted(maps.Keys(n.byName)) {
+	for _, name := range n.Sorted() {
 		own[n.byName[name].st] = true
 	}
+	return c.closeUnless(out, func(e *cacheEntry) bool { return e.parseClock > c.clientSince || own[e.statement] })
+}
+
+// CloseAllBut is like CloseOtherClients, but also closes the client's own statements, except for the one with this name.
+func (n *Names) CloseAllBut(out []byte, c *Cache, name []byte) []byte {
+	kept := n.find(name)
+	return c.closeUnless(out, func(e *cacheEntry) bool { return kept != nil && e.statement == kept.st })
+}
+
+func (c *Cache) closeUnless(out []byte, stays func(*cacheEntry) bool) []byte {
 	for e := c.oldest; e != nil; {
 		next := e.newer
-		if e.parseClock <= c.clientSince && !own[e.statement] {
+		if !stays(e) {
 			out = c.close(out, e)
 		}
 		e = next
 	}
 	return out
 }
+
+// Sorted returns the names of the client's statements.
+func (n *Names) Sorted() []string { return slices.Sorted(maps.Keys(n.byName)) }
 
 // CloseInternal appends a Close for one of Fencepost's own statements, which the cache does not track.
 func (c *Cache) CloseInternal(out []byte, name string) []byte {

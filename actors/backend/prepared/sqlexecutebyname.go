@@ -43,15 +43,15 @@ func (n *Names) CloseUnderClientName(out []byte, name string) []byte {
 // fails, and cannot be mistaken for a run of the client's statement.
 const placeholderText = "\x00" + "\x00\x01" + "\x00\x00\x08\xe7"
 
-// CanHaveDeallocateStub reports whether AppendDeallocateStub may give the server an empty statement of this name, for a DEALLOCATE to drop.
+// CanHavePlaceholder reports whether AppendPlaceholder may give the server an empty statement of this name.
 // It may if the client has a statement of this name, and no statement that clients share on the server can have the same name.
-func (n *Names) CanHaveDeallocateStub(name string) bool {
+func (n *Names) CanHavePlaceholder(name string) bool {
 	return n.byName[name] != nil && !strings.HasPrefix(name, Prefix)
 }
 
-// AppendDeallocateStub appends the messages that give the server an empty statement under the client's own name, for a DEALLOCATE to drop. The
-// caller must call CloseUnderClientName before another client gets the connection.
-func (n *Names) AppendDeallocateStub(out []byte, c *Cache, name string) []byte {
+// AppendPlaceholder appends the messages that give the server an empty statement under the client's own name, for a DEALLOCATE to drop or
+// for pg_prepared_statements to show. The caller must call CloseUnderClientName before another client gets the connection.
+func (n *Names) AppendPlaceholder(out []byte, c *Cache, name string) []byte {
 	return n.parseUnderClientName(out, c, name, placeholderText)
 }
 

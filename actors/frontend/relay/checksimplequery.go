@@ -36,11 +36,6 @@ func (r *ChunkForwarder) editQuery(m request.Message) *pgerr.Error {
 		}
 		r.addExecuteTargetEffects(name)
 	}
-	if r.listsPreparedStatements(r.LastSQL.Facts) {
-		if e := r.hideOtherClientsStatements(); e != nil || r.IsStopped {
-			return e
-		}
-	}
 	if e := r.whyBackendCannotRun(r.LastSQL.Facts); e != nil {
 		if r.RefuseQuery(m, e) || r.Server.SkipsUntilSync() {
 			return nil
@@ -54,6 +49,9 @@ func (r *ChunkForwarder) editQuery(m request.Message) *pgerr.Error {
 		r.rewriteDeallocate(m, name)
 	} else if report := r.LastSQL.Facts.Session; report.MayHaveEffect(sqltext.DeallocatesSome) {
 		r.trackDeallocates(report.DeallocatedNames)
+	}
+	if !r.IsStopped && r.listsPreparedStatements(r.LastSQL.Facts) {
+		return r.showOwnStatements(r.LastSQL.Facts)
 	}
 	return nil
 }

@@ -121,7 +121,7 @@ func (r *ChunkForwarder) editBind(m request.Message) *pgerr.Error {
 		r.addExecuteTargetEffects(facts.ExecutedName())
 	}
 	if r.listsPreparedStatements(names.Facts(bind.Statement)) {
-		if e := r.hideOtherClientsStatements(); e != nil || r.IsStopped {
+		if e := r.showOwnStatements(names.Facts(bind.Statement)); e != nil || r.IsStopped {
 			return e
 		}
 	}

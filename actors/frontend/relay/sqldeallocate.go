@@ -20,7 +20,7 @@ import (
 // unanswered, it makes the Query wait instead. The parameter dropped is the Query's SessionReport.DeallocatedNames.
 func (r *ChunkForwarder) trackDeallocates(dropped []string) {
 	names := r.Session.PreparedNames
-	if names == nil || !r.CanReplaceQuery() || r.nameIsUncertain() || !slices.ContainsFunc(dropped, names.CanHaveDeallocateStub) {
+	if names == nil || !r.CanReplaceQuery() || r.nameIsUncertain() || !slices.ContainsFunc(dropped, names.CanHavePlaceholder) {
 		return
 	}
 	if !r.Server.AllAnswered() { // The command tags and errors of earlier messages must not be mistaken for those of this Query.
@@ -28,23 +28,21 @@ func (r *ChunkForwarder) trackDeallocates(dropped []string) {
 		return
 	}
 	r.addClientNamedStatements()
-	r.clientNamed.isDeallocating = true
+	r.clientNamed.precedesQuery = true
 	r.clientNamed.pendingDeallocates = dropped
-	r.BeginEdit()
 	for _, name := range dropped {
-		if names.CanHaveDeallocateStub(name) {
-			r.clientNamed.names[name] = struct{}{}
-			r.EditedOutput = names.AppendDeallocateStub(r.EditedOutput, r.Backend.Statements(), name)
+		if names.CanHavePlaceholder(name) {
+			r.preparePlaceholder(name)
 		}
 	}
 }
 
-// CheckMessage implements Feature. It makes messages wait while a Query with DEALLOCATE is unanswered, if trackDeallocates has prepared
-// placeholder statements for it. That answer decides which statement names still exist. The server would also skip the messages if
+// CheckMessage implements Feature. It makes messages wait while a Query is unanswered, if statements were prepared for it under the
+// client's names. That answer decides which statement names still exist. The server would also skip the messages if
 // preparing a placeholder failed.
 func (x *clientNamedStatements) CheckMessage(r *ChunkForwarder, m request.Message) *pgerr.Error {
 	answerWillCome := !r.Server.CopyingIn() && !r.Server.CannotMatchAnswers()
-	if x.isDeallocating && answerWillCome && m.Type != wire.MsgTerminate {
+	if x.precedesQuery && answerWillCome && m.Type != wire.MsgTerminate {
 		r.WaitForAnswers()
 	}
 	return nil
@@ -53,7 +51,7 @@ func (x *clientNamedStatements) CheckMessage(r *ChunkForwarder, m request.Messag
 // FilterAnswers implements Feature. It forgets a client's statement when the command tag of its DEALLOCATE arrives, because no rollback
 // undoes a DEALLOCATE.
 func (x *clientNamedStatements) FilterAnswers(answers conversation.Answers, _ backend.AnswerSummary) conversation.Answers {
-	if !x.isDeallocating {
+	if !x.precedesQuery {
 		return answers
 	}
 	for i := range answers {
@@ -71,7 +69,10 @@ func (x *clientNamedStatements) FilterAnswers(answers conversation.Answers, _ ba
 		server.NoteSent(wire.MsgSync)
 		x.lease.Backend.Write(wire.AppendSync(nil))
 	}
-	x.isDeallocating = !server.AllAnswered()
+	x.precedesQuery = !server.AllAnswered()
+	if !x.precedesQuery {
+		x.pendingDeallocates = nil
+	}
 	return answers
 }
 

@@ -17,7 +17,8 @@ import (
 // prepared statement that moves between connections, and because the server's errors quote the name.
 
 // clientNamedStatements is the feature that tracks the statements that were prepared on the server under the client's own names, and
-// removes them after the transaction. They are the copies for EXECUTE, and the placeholders of sqldeallocate.go.
+// removes them after the transaction. They are the copies for EXECUTE, the placeholders of sqldeallocate.go, and the statements of
+// list_prepared_statements.go.
 type clientNamedStatements struct {
 	BaseFeature
 	lease *Lease
@@ -25,9 +26,9 @@ type clientNamedStatements struct {
 	// queryAwaitsParse is set while the client's next message is a Query with an EXECUTE, and the Parse for the copy of its target has been
 	// sent.
 	queryAwaitsParse bool
-	// isDeallocating is set while a Query with placeholders in front of it is unanswered. pendingDeallocates lists, in order, the names in
+	// precedesQuery is set while a Query with such statements in front of it is unanswered. pendingDeallocates lists, in order, the names in
 	// that Query's DEALLOCATE statements that have not succeeded yet.
-	isDeallocating     bool
+	precedesQuery     bool
 	pendingDeallocates []string
 }
 
@@ -83,6 +84,14 @@ func (r *ChunkForwarder) prepareUnderClientName(name string) {
 	r.clientNamed.names[name] = struct{}{}
 	r.BeginEdit()
 	r.EditedOutput = r.Session.PreparedNames.PrepareUnderClientName(r.EditedOutput, r.Backend.Statements(), name)
+}
+
+// preparePlaceholder prepares an empty statement under the client's own name, in front of the current message.
+func (r *ChunkForwarder) preparePlaceholder(name string) {
+	r.addClientNamedStatements()
+	r.clientNamed.names[name] = struct{}{}
+	r.BeginEdit()
+	r.EditedOutput = r.Session.PreparedNames.AppendPlaceholder(r.EditedOutput, r.Backend.Statements(), name)
 }
 
 // provideExecuteTarget prepares a copy of the statement that an EXECUTE names, if facts describe an EXECUTE. It is called for Parse, Bind

@@ -152,7 +152,8 @@ func TestSharedStatements(t *testing.T) {
 	l := NewLab(t, "", "default_pool_size = 1")
 	a, b := MustLogin(t, l.Transaction()), MustLogin(t, l.Transaction())
 	a.Says(t, "C[CREATE TABLE] Z[I] 1 Z[I]", Query("CREATE TABLE t (a int)"), Parse("s", "TABLE t"), Sync)
-	name, err := a.Query("SELECT name FROM pg_prepared_statements WHERE statement = 'TABLE t'")
+	// A lookup by name leaves the shared statements open.
+	name, err := a.Query("SELECT name FROM pg_prepared_statements WHERE NOT name = 's' AND statement = 'TABLE t'")
 	Must(t, err)
 	b.Says(t, "E[26000] Z[I]", Bind("", name), Sync)
 	a.Says(t, "2 Z[I]", Bind("", "s"), Sync)

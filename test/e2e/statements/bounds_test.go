@@ -22,7 +22,7 @@ func TestStatementsInBulk(t *testing.T) {
 	}
 	c.Says(t, strings.Repeat("1 ", 10_000)+"Z[I]", append(parses, Sync)...)
 	Same(t, "Parses", l.Measured("pool_statement_cache_misses_total"), 10_000)
-	c.Asks(t, "SELECT count(*) FROM pg_prepared_statements", "1")
+	c.Asks(t, "SELECT count(*) FROM "+sharedStatements, "1")
 	for i := range 1000 {
 		if i == 500 {
 			runs = append(runs, Divide...)

@@ -86,7 +86,9 @@ func TestDeallocateAmongOtherStatements(t *testing.T) {
 				for _, write := range writes {
 					compare(write)
 				}
-				other.Asks(t, `SELECT count(*) FROM pg_prepared_statements WHERE name !~ '^fencepost'`, "0")
+				stranger := MustLogin(t, l.Transaction())
+				defer stranger.Terminate()
+				stranger.Asks(t, `SELECT count(*) FROM pg_prepared_statements WHERE name !~ '^fencepost'`, "0")
 				other.Says(t, "2 D[1] C[SELECT 1] Z[I]", Once("a")...)
 				for i, statement := range []string{"a", "b", "C c"} {
 					compare(Once(statement))

@@ -1,11 +1,16 @@
 package statements
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
 	. "fencepost/test/e2e"
 )
+
+// sharedStatements lists the statements that the server connection has under Fencepost's names. Its lookup of a name keeps Fencepost from
+// closing the client's own.
+const sharedStatements = "(SELECT * FROM pg_prepared_statements WHERE name = '' OR name ~ '^fencepost') AS s"
 
 func TestPreparedStatementsOfOtherClientsAreHidden(t *testing.T) {
 	t.Parallel()
@@ -42,6 +47,46 @@ func TestPreparedStatementsOfOtherClientsAreHidden(t *testing.T) {
 				}
 			}
 			Mentions(t, "the client's own statements", verbatim(reader, t, Once("list")...), list)
+		}
+	}
+}
+
+func TestClientFindsItsStatementsByName(t *testing.T) {
+	t.Parallel()
+	const exists = "SELECT count(*) FROM pg_prepared_statements WHERE name = "
+	for _, version := range Versions(t, "12", "", "18", "19") {
+		l := NewLab(t, version, "default_pool_size = 1", "quick_pool_size = 0", CatalogStaysKnown)
+		l.SQL("CREATE FUNCTION has(text) RETURNS bigint LANGUAGE sql AS '" + exists + "$1'")
+		l.KnowsCatalog(MustLogin(t, l.Transaction()))
+		direct, through, other := MustLogin(t, l.Direct()), MustLogin(t, l.Transaction()), MustLogin(t, l.Transaction())
+		for i, request := range [][]any{
+			{Query(exists + "'mine'")},
+			{Parse("mine", "SELECT $1::int"), Parse("check", exists+"$1"), Sync},
+			{Query(exists + "'mine'")},
+			{Query(exists + "'theirs'")},
+			{Once("check", "mine")},
+			{Run(exists+"$1", "mine"), Sync},
+			{Query("SELECT has('mine')")},
+			{Query("SELECT name, statement, parameter_types, from_sql FROM pg_prepared_statements ORDER BY name")},
+			{Run("SELECT statement FROM pg_prepared_statements WHERE name = $1", "mine"), Sync},
+			{Once("mine", "7")},
+			{Query("DEALLOCATE mine; " + exists + "'mine'")},
+			{Parse("mine", "SELECT 2"), Sync},
+			{Query("CREATE TEMP TABLE gone (n int); PREPARE by_sql AS SELECT 3")},
+			{Parse("stale", "TABLE gone"), Sync},
+			{Query("DROP TABLE gone")},
+			{Query("SELECT name FROM pg_prepared_statements ORDER BY name")},
+			{Query("BEGIN; " + exists + "'stale'")},
+			{Query("DEALLOCATE stale")},
+			{Query(exists + "'stale'; " + exists + "'by_sql'; COMMIT")},
+			{Query("DEALLOCATE by_sql")},
+			{Once("mine")},
+		} {
+			if isPinned := i > 12 && i < 20; !isPinned {
+				other.Says(t, "3 1 Z[I]", CloseStatement("theirs"), Parse("theirs", "SELECT 1"), Sync)
+				other.Asks(t, exists+"'mine'", "0")
+			}
+			Same(t, fmt.Sprint("request ", i, " on ", version), verbatim(through, t, Script(request...)...), verbatim(direct, t, Script(request...)...))
 		}
 	}
 }

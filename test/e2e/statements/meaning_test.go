@@ -250,7 +250,7 @@ func TestSteadyStatementsAreNotParsed(t *testing.T) {
 	c := &cast{t, l, l.Transaction(), map[string]*Raw{}}
 	parses := func() (all string) {
 		c.onBoth(func() {
-			got, err := c.client("a").Query("SELECT string_agg(extract(epoch FROM prepare_time)::text, ' ') FROM pg_prepared_statements")
+			got, err := c.client("a").Query("SELECT string_agg(extract(epoch FROM prepare_time)::text, ' ') FROM " + sharedStatements)
 			Must(t, err)
 			all += got + "\n"
 		})

@@ -22,7 +22,7 @@ func verbatim(c *Raw, t *testing.T, request ...pgproto3.FrontendMessage) string 
 // parsedAt is when the only server connection has parsed a text under a name; "" if it has none.
 func parsedAt(c *Raw, t *testing.T, sql string) string {
 	t.Helper()
-	at, err := c.Query("SELECT coalesce(max(prepare_time)::text, '') FROM pg_prepared_statements WHERE statement = $text$" + sql + "$text$")
+	at, err := c.Query("SELECT coalesce(max(prepare_time)::text, '') FROM " + sharedStatements + " WHERE statement = $text$" + sql + "$text$")
 	Must(t, err)
 	return at
 }
@@ -107,7 +107,7 @@ func TestWhichStatementsAreReused(t *testing.T) {
 	for i := range 50 {
 		verbatim(c, t, UnnamedRequest(fmt.Sprint("SELECT ", i))...)
 	}
-	c.Asks(t, "SELECT count(*) FROM pg_prepared_statements WHERE statement NOT LIKE '%pg_catalog%'", "0")
+	c.Asks(t, "SELECT count(*) FROM "+sharedStatements+" WHERE statement NOT LIKE '%pg_catalog%'", "0")
 
 	const sql = "SELECT count(*) FROM t"
 	for _, event := range []string{"CREATE TABLE u ()", "ALTER TABLE u ADD n int", "GRANT ALL ON u TO PUBLIC", "DROP TABLE u", "SELECT pg_sleep(1)"} {

@@ -104,7 +104,7 @@ func TestReusedStatementsLockNoOtherPartition(t *testing.T) {
 					for range 12 {
 						Same(t, sql, verbatim(c, t, UnnamedRequest(sql, "1")...), want)
 						// Only PostgreSQL 14 and newer have this column.
-						c.Asks(t, "SELECT count(*) FROM pg_prepared_statements s WHERE statement LIKE 'SELECT n %' AND to_jsonb(s)->>'generic_plans' <> '0'", "0")
+						c.Asks(t, "SELECT count(*) FROM "+sharedStatements+" WHERE statement LIKE 'SELECT n %' AND to_jsonb(s)->>'generic_plans' <> '0'", "0")
 					}
 					maintenance.Does(t, "ROLLBACK")
 				}
@@ -120,7 +120,7 @@ func TestGenericPlansEndWithAnExtensionsIndexType(t *testing.T) {
 	c := MustLogin(t, l.Transaction())
 	getsGenericPlan := func(sql string) bool {
 		verbatim(c, t, UnnamedRequest(sql, "1")...)
-		plans, err := c.Query("SELECT coalesce(sum(generic_plans), 0) FROM pg_prepared_statements WHERE statement = '" + sql + "'")
+		plans, err := c.Query("SELECT coalesce(sum(generic_plans), 0) FROM " + sharedStatements + " WHERE statement = '" + sql + "'")
 		Must(t, err)
 		return plans != "0"
 	}

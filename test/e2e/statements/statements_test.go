@@ -184,7 +184,7 @@ func TestManyStatements(t *testing.T) { // 3.12
 		msgs = append(msgs, Bind("", fmt.Sprintf("a%d", i)), Execute("", 0))
 	}
 	c.Says(t, strings.Repeat("1 ", 1000)+"2 D[0] C[SELECT 1] 2 D[500] C[SELECT 1] 2 D[999] C[SELECT 1] Z[I]", append(msgs, Sync)...)
-	c.Asks(t, "SELECT count(*) FROM pg_prepared_statements", "10")
+	c.Asks(t, "SELECT count(*) FROM "+sharedStatements, "10")
 	long := "SELECT length('" + strings.Repeat("x", 10_000_000) + "')"
 	for _, name := range []string{"long", ""} {
 		c.Says(t, "1 2 D[10000000] C[SELECT 1] Z[I]", Parse(name, long), Bind("", name), Execute("", 0), Sync)
