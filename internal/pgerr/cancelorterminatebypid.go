@@ -46,7 +46,7 @@ const serverProcessHint = "Use the driver's cancel function, or the process ID t
 // ServerProcessAmbiguous is for the ID of a server process that may be serving another client than the caller means. id is 0 if the
 // statement computes the ID.
 func ServerProcessAmbiguous(id uint32) *Error {
-	detail := "The statement computes its process IDs without pg_stat_activity, so they may be from pg_backend_pid()."
+	detail := "The statement does not take its process IDs from pg_stat_activity alone, so they may be from pg_backend_pid()."
 	if id != 0 {
 		detail = fmt.Sprintf("pg_backend_pid() has reported the ID %d to a client that is not using that process now.", id)
 	}

@@ -63,6 +63,8 @@ func (s *signalScanner) scanAfter(l Lexer, t Token) {
 		}
 	case l.IsNamed(t, "pid") && (l.acceptChar('=') || l.acceptKeyword("in")):
 		s.scanOperand(l)
+	case (t.Class == Number || t.Class == Parameter) && l.acceptChar('=') && l.IsNamed(l.nextAfterQualifiers(), "pid"):
+		s.scanOperand(NewLexer(l.Bytes(t)))
 	case s.throughFunction && t.IsName() && l.acceptChar('('):
 		for s.scanArgument(&l) && l.acceptChar(',') {
 		}

@@ -21,6 +21,21 @@ func TestFindSignalTargets(t *testing.T) {
 	}
 }
 
+func TestTablesMatchedWithPID(t *testing.T) {
+	for sql, want := range map[string]string{
+		"FROM jobs NATURAL JOIN pg_stat_activity":                                                "[jobs]",
+		"DO $$BEGIN PERFORM FROM pg_locks l, app.jobs WHERE owner = l.pid; END$$":                "[jobs]",
+		"FROM pg_stat_activity WHERE datname IN (SELECT name FROM copies) AND pid <> 7":          "[]",
+		"WITH b(pid) AS (SELECT pid FROM pg_locks) SELECT a, c FROM b JOIN pg_locks USING (pid)": "[]",
+		"FROM pg_locks, LATERAL unnest(f(a, b)) AS u(x, y) WHERE pid = x ORDER BY a, b":          "[]",
+		"WHERE pid = ANY (f(7)) AND extract(epoch FROM age) > 1 AND a IS DISTINCT FROM b":        "[]",
+	} {
+		if got := fmt.Sprint(TablesMatchedWithPID([]byte(sql))); got != want {
+			t.Errorf("%s: got %s, want %s", sql, got, want)
+		}
+	}
+}
+
 func TestFindSystemMentions(t *testing.T) {
 	for sql, want := range map[string]Traits{
 		"_ pg_ SELECT a_b, pg_backend_pids":                             0,

@@ -132,7 +132,7 @@ func (a *ambiguityCheck) serverProcessIDs(r *relay.ChunkForwarder, m request.Mes
 	}
 	slices.Sort(ids)
 	ids = slices.Compact(ids)
-	if targets.IsComputed && !a.listsProcesses(facts, text) || len(ids) > maxCheckedIDs {
+	if targets.IsComputed && !a.choosesFromProcessList(facts, text) || len(ids) > maxCheckedIDs {
 		return []uint32{reportedpid.AnyProcess}
 	}
 	return ids
@@ -150,11 +150,18 @@ func (a *ambiguityCheck) preparedStatement(name []byte) ([]byte, sqltext.Facts) 
 	return names.Known(name), names.Facts(name)
 }
 
-// listsProcesses reports whether a statement reads pg_stat_activity or a similar view, itself or through a user's view or function.
-func (a *ambiguityCheck) listsProcesses(facts sqltext.Facts, text []byte) bool {
-	if facts.Has(sqltext.ListsProcesses) {
-		return true
+// choosesFromProcessList reports whether a statement reads pg_stat_activity or a similar view, and does not match its rows with a table
+// that may have remembered IDs.
+func (a *ambiguityCheck) choosesFromProcessList(facts sqltext.Facts, text []byte) bool {
+	if !facts.Has(sqltext.ListsProcesses) && !a.reachesProcessList(text) {
+		return false
 	}
+	mayHaveRememberedIDs := func(table string) bool { return !a.reachesProcessList([]byte(`TABLE "` + table + `"`)) }
+	return !slices.ContainsFunc(sqltext.TablesMatchedWithPID(text), mayHaveRememberedIDs)
+}
+
+// reachesProcessList reports whether a text reads pg_stat_activity or a similar view through a user's view or function.
+func (a *ambiguityCheck) reachesProcessList(text []byte) bool {
 	return a.lease.Route.CatalogWatch != nil && a.lease.CatalogWatch().LatestCatalog().IndirectEffectsOf(text).Flags&catalog.ListsProcesses != 0
 }
 

@@ -73,6 +73,10 @@ func TestRememberedPIDCancelsNoOtherClient(t *testing.T) {
 				"SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE pid = @",
 				"SELECT pg_cancel_backend(a.pid) FROM sessions a WHERE a.pid IN (1, @)",
 				"SELECT pg_cancel_backend(pid) FROM jobs",
+				"SELECT pg_cancel_backend(pid) FROM jobs JOIN pg_stat_activity USING (pid)",
+				"SELECT pg_cancel_backend(a.pid) FROM sessions a, public.jobs j WHERE j.pid = a.pid",
+				"SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE pid IN (SELECT pid FROM jobs)",
+				"SELECT pg_cancel_backend(pid) FROM pg_stat_activity a WHERE @ = a.pid",
 				"DO $$BEGIN PERFORM pg_cancel_backend(@); END$$",
 				"SELECT stop(@)",
 			} {
@@ -133,6 +137,11 @@ func TestSignalsWithAClearTargetStillWork(t *testing.T) {
 				target.Terminate()
 
 				target = blockOnSharedProcess()
+				caller.Says(t, signalDone, Query("SELECT pg_cancel_backend(pid) FROM "+view+" JOIN pg_locks USING (pid)"+isBlocked+" AND NOT granted"))
+				Must(t, target.Expect(targetStopped), at.Name, view)
+				target.Terminate()
+
+				target = blockOnSharedProcess()
 				pid, err := caller.Query("SELECT pid FROM " + view + isBlocked)
 				Must(t, err)
 				caller.Says(t, signalDone, Query("SELECT pg_cancel_backend("+pid+")"))
@@ -157,6 +166,22 @@ func TestPIDOfAnEndedSessionTerminatesNoOtherClient(t *testing.T) {
 		release()
 		Must(t, other.Expect(targetDone))
 		other.Asks(t, "SELECT pg_backend_pid()", pid)
+	})
+}
+
+// The caller means a job that has ended. Nothing tells that from a signal for the present holder, which has asked for the same ID.
+func TestPIDOfAnEndedJobCancelsNotTheNextJob(t *testing.T) {
+	onPIDLabs(t, func(t *testing.T, l *Lab) {
+		release := l.Hold()
+		ended, next := MustLogin(t, l.Transaction()), MustLogin(t, l.Transaction())
+		pid := ownPID(t, ended)
+		ended.Terminate()
+		next.Does(t, "BEGIN")
+		Same(t, "the next job's process", ownPID(t, next), pid)
+		Must(t, next.Blocked("next"))
+		MustLogin(t, l.Transaction()).Says(t, signalRefused, Query("SELECT pg_cancel_backend("+pid+")"))
+		release()
+		Must(t, next.Expect("C[DO] Z[T]"))
 	})
 }
 
