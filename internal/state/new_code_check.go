@@ -1,10 +1,13 @@
 package state
 
-import "fmt"
+import (
+	"fmt"
+	"strings"
+)
 
 // A transaction may run code that Fencepost's catalog lacks. The inspection must then not wait for the next catalog, so the queries in this
 // file look at that code themselves. They find it by the ID of the transaction that has written it. Their cost is bounded, because they
-// look only at the functions with the highest OIDs.
+// look only at the objects with the highest OIDs.
 
 const (
 	newestFunctions = `(SELECT xmin AS writer, prolang, prosrc FROM pg_catalog.pg_proc WHERE oid OPERATOR(pg_catalog.>=) '16384'` +
@@ -41,11 +44,38 @@ func (k KnownCode) newerRows(subquery string) string {
 		subquery, isFromThePast, quoteLiteralList([]string{k.LatestWriter}))
 }
 
-// newSettingsQuery returns a guessedSettingsQuery for the names in newer functions that may set a custom setting.
+// newSettingsQuery returns a guessedSettingsQuery for the names in newer code that may set a custom setting.
 func (k KnownCode) newSettingsQuery() string {
 	const maySet = `set_config|set[[:space:]]+(session[[:space:]]+)?[[:alnum:]_"]+[.]`
 	newer := `(SELECT prosrc AS source ` + k.newerRows(newestFunctions) + ` LIMIT 200) AS newer`
-	return guessedSettingsQuery(`(SELECT source FROM ` + newer + ` WHERE source OPERATOR(pg_catalog.~*) '` + maySet + `') AS ` + dottedNames)
+	sources := `SELECT source FROM ` + newer + ` WHERE source OPERATOR(pg_catalog.~*) '` + maySet + `'`
+	return guessedSettingsQuery(`(` + sources + ` UNION ALL ` + k.newSetConfigNamesQuery() + `) AS ` + dottedNames)
+}
+
+// parsedCode has the system catalogs that store code as a parse tree, each with an expression for the trees in its row t. The whole row of
+// pg_proc stands in for prosqlbody, which older servers lack.
+var parsedCode = []struct{ table, trees string }{
+	{"pg_proc", `CASE WHEN prosrc OPERATOR(pg_catalog.=) '' THEN t::pg_catalog.text END`},
+	{"pg_rewrite", `ev_action::pg_catalog.text`},
+	{"pg_policy", `pg_catalog.concat(polqual, polwithcheck)`},
+	{"pg_attrdef", `adbin::pg_catalog.text`},
+	{"pg_constraint", `conbin::pg_catalog.text`},
+}
+
+// newSetConfigNamesQuery returns a query for the names that the newest parse trees pass to set_config(). It decodes the trees itself,
+// because pg_get_expr() and the like would wait for a lock on the table.
+func (k KnownCode) newSetConfigNamesQuery() string {
+	// set_config() has the OID 2078. A tree shows a text as decimal bytes, after four bytes for its length.
+	const firstArgument = `:funcid 2078 [^[]*[[] (?:-?[0-9]+ ){4}((?:(?:[3-9][0-9]|1[01][0-9]|12[0-2]) )+)[]]`
+	var trees []string
+	for _, code := range parsedCode {
+		newest := `(SELECT xmin AS writer, oid FROM pg_catalog.` + code.table + ` WHERE oid OPERATOR(pg_catalog.>=) '16384' ORDER BY oid DESC LIMIT 1000)`
+		latest := `SELECT oid ` + k.newerRows(newest) + ` ORDER BY pg_catalog.age(writer) LIMIT 50`
+		trees = append(trees, `SELECT `+code.trees+` FROM pg_catalog.`+code.table+` AS t WHERE oid OPERATOR(pg_catalog.=) ANY (ARRAY(`+latest+`))`)
+	}
+	return `SELECT (SELECT pg_catalog.string_agg(pg_catalog.chr(byte::pg_catalog.int4), '')` +
+		` FROM pg_catalog.unnest(pg_catalog.string_to_array(pg_catalog.rtrim(bytes[1]), ' ')) AS byte)` +
+		` FROM (` + strings.Join(trees, ` UNION ALL `) + `) AS code(tree), pg_catalog.regexp_matches(tree, '` + firstArgument + `', 'g') AS bytes`
 }
 
 // PrivateStateQuery returns a query like those of hidden_state_check.go. It has a row if newer code may leave state that no query shows.

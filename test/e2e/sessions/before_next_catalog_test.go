@@ -41,6 +41,38 @@ func TestNewCodeSetsAnUnknownSetting(t *testing.T) {
 	}
 }
 
+func TestNewExpressionSetsAnUnknownSetting(t *testing.T) {
+	t.Parallel()
+	const (
+		show = "SELECT concat(current_setting('app.' || reverse('wen'), true), '.')"
+		sets = "length(set_config('app.new', 'mine', false))"
+	)
+	for _, version := range Versions(t, "12", "", "18", "19") {
+		for name, c := range map[string]struct{ ddl, sql string }{
+			"view":    {"CREATE OR REPLACE VIEW v AS SELECT " + sets + " AS n", "TABLE v"},
+			"policy":  {"ALTER TABLE t ENABLE ROW LEVEL SECURITY; CREATE POLICY p ON t USING (" + sets + " > 0)", insertRow},
+			"default": {"ALTER TABLE t ALTER m SET DEFAULT " + sets, insertRow},
+			"check":   {"ALTER TABLE t ADD CHECK (" + sets + " > 0) NOT VALID", insertRow},
+			"body":    {"CREATE FUNCTION added() RETURNS int BEGIN ATOMIC SELECT " + sets + "; END; ALTER TABLE t ALTER m SET DEFAULT added()", insertRow},
+		} {
+			if name == "body" && version == "12" {
+				continue
+			}
+			t.Run(version+" "+name, func(t *testing.T) {
+				t.Parallel()
+				l := startGuardLab(t, version)
+				l.migrate("CREATE VIEW migrated AS SELECT 1")
+				migrateUnseen(l.Lab, c.ddl)
+				for _, owner := range []*Raw{MustLogin(t, l.Direct()), l.owner} {
+					owner.Does(t, c.sql)
+					l.other.Asks(t, show, ".")
+					owner.Asks(t, show, "mine.")
+				}
+			})
+		}
+	}
+}
+
 func TestNewCodeKeepsPrivateState(t *testing.T) {
 	t.Parallel()
 	const isLoaded = "SELECT current_setting('auto_explain.log_analyze', true) IS NOT NULL"

@@ -15,8 +15,8 @@ import (
 const neverKnown = "max_catalog_bytes = 1"
 
 // blockCatalogReads makes every read of the catalog wait. It locks a system catalog that has no cache, because after a vacuum of pg_class
-// the next login opens all those that have one, and would wait too.
-const blockCatalogReads = "LOCK pg_policy"
+// the next login opens all those that have one, and would wait too. The session check does not read it, but DROP TABLE does.
+const blockCatalogReads = "LOCK pg_inherits"
 
 // newTenantLab has a pool of one, and a table t whose trigger sets app.tenant.
 func newTenantLab(t *testing.T, version string, lines ...string) *Lab {

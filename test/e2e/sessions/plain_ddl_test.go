@@ -121,7 +121,7 @@ func TestEventTriggerDuringTheFirstCatalogRead(t *testing.T) {
 	owner, other := MustLogin(t, l.Transaction()), MustLogin(t, l.Transaction())
 	Await(t, "the read waits for the lock", func() bool {
 		owner.Does(t, "SELECT 1")
-		return l.Value("SELECT count(*)::text FROM pg_locks WHERE NOT granted AND relation = 'pg_policy'::regclass"+
+		return l.Value("SELECT count(*)::text FROM pg_locks WHERE NOT granted AND relation = 'pg_inherits'::regclass"+
 			" AND database = (SELECT oid FROM pg_database WHERE datname = current_database())") != "0"
 	})
 	owner.Does(t, "ALTER TABLE t ADD c int")
