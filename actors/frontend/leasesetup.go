@@ -15,7 +15,8 @@ import (
 // This file takes a lease from the grant to the client's first request. Each step usually calls the next directly. A step that needs an
 // internal query continues when the server has answered:
 //
-//	setUpLease -> verifyBackendLogin -> matchClientRoles -> syncSettings (settingsync.go) -> sendFirstRequest
+//	setUpLease -> verifyBackendLogin -> matchClientRoles -> createEmptySettings (empty_settings.go) ->
+//	syncSettings (settingsync.go) -> sendFirstRequest
 
 // setUpLease is the first step after a grant. It replaces the connection if the client needs another temp_buffers than an earlier client
 // has fixed on it. Otherwise it prepares the connection for commit receipts if resolve_commits is on, and adds the other features to the
@@ -88,7 +89,7 @@ func (f *Frontend) backendLoginNeedsCheck() bool {
 
 // matchClientRoles lets the client keep the roles and defaults that it got at its login, even if this server connection got others at its
 // own login. In that case a read on a standby falls back to the primary instead. The session ends if the client's role has been dropped and
-// created again. The next step is syncSettings.
+// created again. The next step is createEmptySettings.
 func (f *Frontend) matchClientRoles() {
 	l, session := f.lease, &f.session
 	if l.standbyRead != nil && f.startup == nil && l.standbyRead.FallBackIfServersDiffer() {
@@ -115,7 +116,7 @@ func (f *Frontend) matchClientRoles() {
 		l.PreserveClientDefaultRole()
 	}
 	session.Identity = l.Backend.Session.LoginIdentity()
-	f.syncSettings()
+	f.createEmptySettings()
 }
 
 // forgetRoleOIDs removes the role OIDs from the client's settings. It is called when the client moves to another cluster, as after a

@@ -31,6 +31,7 @@ func (f *Frontend) activeData(p []byte) {
 		f.syncBeforeRead()
 	case l.OtherClientFixedTempBuffers() && f.tryMoveForTempBuffers(p):
 	case len(l.Backend.Session.CustomSettings()) > 0 && f.tryMoveForCustomSetting(p):
+	case len(f.session.CustomSettings.Existing) > 0 && f.tryCreateEmptySettingsBefore(p):
 	default:
 		f.Conn.Stash(f.relay(p))
 	}

@@ -71,7 +71,7 @@ func (f *Frontend) neededSettingsChange() settingsync.Change {
 // client, and needs the DISCARD SEQUENCES that was left out when the lease began.
 func (f *Frontend) mustDiscardSequencesBefore(p []byte) bool {
 	l := f.lease
-	if !l.Server.Idle() || !f.isReadyForSequenceQuery() {
+	if !l.Server.Idle() || !f.isReadyForInternalQuery() {
 		return false
 	}
 	if l.KnowsOwnSequences() && l.OnlyReadsSequences(p) {
@@ -83,7 +83,7 @@ func (f *Frontend) mustDiscardSequencesBefore(p []byte) bool {
 // tryCheckInsertBefore finds out which sequence values are the client's own, if the request at the start of p reads one. It reports
 // whether the request waits for that.
 func (f *Frontend) tryCheckInsertBefore(p []byte) bool {
-	if !f.isReadyForSequenceQuery() || !f.lease.OnlyReadsSequences(p) {
+	if !f.isReadyForInternalQuery() || !f.lease.OnlyReadsSequences(p) {
 		return false
 	}
 	check := f.lease.NewInsertCheck()
@@ -95,8 +95,8 @@ func (f *Frontend) tryCheckInsertBefore(p []byte) bool {
 	return true
 }
 
-// isReadyForSequenceQuery reports whether an internal query about sequences can run before the client's next request.
-func (f *Frontend) isReadyForSequenceQuery() bool {
+// isReadyForInternalQuery reports whether an internal query can run before the client's next request.
+func (f *Frontend) isReadyForInternalQuery() bool {
 	isAtRest := f.hasNothingInFlight() && !f.lease.Backend.HasPrelude()
 	return isAtRest && f.isAtOrdinaryWork() && f.lease.standbyRead == nil
 }

@@ -23,10 +23,12 @@ func (f *Frontend) settingToAvoid(b *backend.Backend, p []byte, inTransaction bo
 		if f.session.HasCustomSetting(candidate) || f.mayHaveUnsavedValue(b, candidate) {
 			continue
 		}
-		switch use, staysOpen := f.firstSettingUse(candidate, p, inTransaction); {
+		use, staysOpen := f.firstSettingUse(candidate, p, inTransaction)
+		keepsConnection := staysOpen || f.session.InSessionMode
+		switch {
 		case use == relay.TestsSetting:
 			return candidate, false
-		case use == relay.NoSettingUse && (staysOpen || f.session.InSessionMode) && f.expectsTestOf(candidate):
+		case use == relay.NoSettingUse && keepsConnection && f.expectsTestOf(candidate):
 			name = candidate
 		}
 	}

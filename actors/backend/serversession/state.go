@@ -41,8 +41,8 @@ type State struct {
 	paramsAfterReset ParamValues
 	// settings are the session's settings that the server does not report.
 	settings state.Settings
-	// customSettings are the custom settings that clients have created.
-	customSettings state.SettingNames
+	// customSettings are the custom settings that clients may have created, and existingSettings those of them that are known to exist.
+	customSettings, existingSettings state.SettingNames
 
 	// These describe the login (detectstaledefaults.go).
 	resetConstraints ResetConstraints
@@ -99,7 +99,7 @@ func (s *State) NoteSettings(settings state.Settings, removed Leftovers) {
 	if settings != s.settings {
 		for x := range settings.All {
 			if strings.Contains(x.Name, ".") {
-				s.NoteCustomSetting(x.Name)
+				s.NoteExistingSetting(x.Name)
 			}
 		}
 	}
@@ -112,6 +112,15 @@ func (s *State) CustomSettings() state.SettingNames { return s.customSettings }
 
 // NoteCustomSetting adds a name to CustomSettings.
 func (s *State) NoteCustomSetting(name string) { s.customSettings.Add(name) }
+
+// HasExistingSetting reports whether NoteExistingSetting has recorded the name.
+func (s *State) HasExistingSetting(name string) bool { return s.existingSettings.Has(name) }
+
+// NoteExistingSetting is like NoteCustomSetting, for a setting that is known to exist.
+func (s *State) NoteExistingSetting(name string) {
+	s.customSettings.Add(name)
+	s.existingSettings.Add(name)
+}
 
 // NoteParameterStatus applies the well-formed body of a ParameterStatus message, and reports whether TrackedParams has changed.
 func (s *State) NoteParameterStatus(body []byte) (changed bool) {

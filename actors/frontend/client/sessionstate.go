@@ -88,6 +88,8 @@ type CustomSettings struct {
 	// Created names the settings that the client's statements may have set. TestedTooLate names the settings that the client has lacked,
 	// but has found on its connection in the middle of a transaction.
 	Created, TestedTooLate state.SettingNames
+	// Existing names those of Created that the client has set in its own SQL, or that have had a value after a transaction.
+	Existing state.SettingNames
 	// Guessed is the setting for which the present transaction has avoided a connection, until a statement tests it.
 	Guessed string
 	// HasRunOpaqueCode is set once the client has run code that may have set any name.

@@ -34,6 +34,7 @@ func (r *ChunkForwarder) noteStatementEffects(facts sqltext.Facts) {
 	}
 	if facts.Session != nil {
 		r.followSettingsRead(facts.Session.SettingsRead)
+		r.noteOwnSettingsCreated(facts)
 	}
 	r.noteSettingUses(facts.Session, r.SideEffects.Flags)
 	if r.SideEffects.Flags&catalog.RunsOpaqueCode != 0 {

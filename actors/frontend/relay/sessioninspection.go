@@ -223,6 +223,9 @@ func (l *Lease) updateSessionState(answer *state.InspectionResult) {
 	l.InspectionIsPrecautionary = false
 
 	b.Session.NoteSettings(kept.Settings, 0)
+	for x := range kept.Settings.All {
+		l.noteSettingExists(x.Name)
+	}
 	session.KeptDefaults.NoteChanges(session.UninspectedChanges)
 	session.UninspectedChanges = nil
 	session.Pins = kept.Pins

@@ -39,10 +39,30 @@ func (l *Lease) noteSettingUses(report *sqltext.SessionReport, flags catalog.Eff
 	}
 }
 
+// noteOwnSettingsCreated records the custom settings that a statement itself sets. DDL may only define code that sets them.
+func (l *Lease) noteOwnSettingsCreated(facts sqltext.Facts) {
+	if facts.Has(sqltext.MayChangeCatalog) {
+		return
+	}
+	for word := range strings.FieldsSeq(facts.Session.SettingsCreated) {
+		l.noteSettingExists(word)
+	}
+}
+
 func (l *Lease) noteBoundSettingsCreated(words string, bind *request.Bind) {
 	for name := range boundSettingNames(words, bind) {
-		l.noteSettingCreated(name)
+		l.noteSettingExists(name)
 	}
+}
+
+// noteSettingExists is like noteSettingCreated, for a setting that is known to exist.
+func (l *Lease) noteSettingExists(name string) {
+	if !strings.Contains(name, ".") {
+		return
+	}
+	l.noteSettingCreated(name)
+	l.Backend.Session.NoteExistingSetting(name)
+	l.Session.CustomSettings.Existing.Add(name)
 }
 
 func (l *Lease) noteSettingCreated(name string) {

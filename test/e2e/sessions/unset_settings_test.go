@@ -56,6 +56,34 @@ func TestSettingThatAClientNeverSetIsNull(t *testing.T) {
 	}
 }
 
+func TestSettingThatAClientOnceSetIsEmpty(t *testing.T) {
+	t.Parallel()
+	const read = "SELECT current_setting('app.actor', true) IS NULL"
+	for _, version := range Versions(t, "12", "", "18", "19") {
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			l := startActorLab(t, version, 1)
+			for _, c := range []struct{ sets, reads []string }{
+				{[]string{setActor}, []string{read}},
+				{[]string{"BEGIN", "SET LOCAL app.actor = 'alice'", "ROLLBACK"}, []string{"SHOW app.actor"}},
+				{[]string{"SET app.actor = 'alice'", "RESET app.actor"}, []string{insertAudit}},
+				{[]string{"SET app.actor = 'alice'", "DISCARD ALL"}, []string{"BEGIN", "SELECT 1", "SELECT is_anonymous()", "COMMIT"}},
+				{[]string{"DO $$BEGIN SET app.actor = 'alice'; END$$", "RESET ALL"}, []string{"BEGIN", read, "COMMIT"}},
+				{[]string{"BEGIN", "CREATE FUNCTION pg_temp.f() RETURNS text LANGUAGE sql AS $$" + setActor + "$$", "ROLLBACK"}, []string{read}},
+			} {
+				direct, through := MustLogin(t, l.Direct()), MustLogin(t, l.Transaction())
+				direct.Does(t, c.sets...)
+				through.Does(t, c.sets...)
+				l.Command("RECONNECT")
+				for _, sql := range c.reads {
+					answersAlike(t, direct, through, Script(Run(sql), Sync)...)
+				}
+				through.Terminate()
+			}
+		})
+	}
+}
+
 func TestUnsetSettingsCostNoLoginPerRequest(t *testing.T) {
 	t.Parallel()
 	// countProcesses runs each request thirty times, on a client connection of its own.
