@@ -45,11 +45,15 @@ func (k KnownCode) newerRows(subquery string) string {
 }
 
 // newSettingsQuery returns a guessedSettingsQuery for the names in newer code that may set a custom setting.
-func (k KnownCode) newSettingsQuery() string {
+// withExpressions adds the code of parsedCode, which doubles or triples the cost of an inspection.
+func (k KnownCode) newSettingsQuery(withExpressions bool) string {
 	const maySet = `set_config|set[[:space:]]+(session[[:space:]]+)?[[:alnum:]_"]+[.]`
 	newer := `(SELECT prosrc AS source ` + k.newerRows(newestFunctions) + ` LIMIT 200) AS newer`
 	sources := `SELECT source FROM ` + newer + ` WHERE source OPERATOR(pg_catalog.~*) '` + maySet + `'`
-	return guessedSettingsQuery(`(` + sources + ` UNION ALL ` + k.newSetConfigNamesQuery() + `) AS ` + dottedNames)
+	if withExpressions {
+		sources += ` UNION ALL ` + k.newSetConfigNamesQuery()
+	}
+	return guessedSettingsQuery(`(` + sources + `) AS ` + dottedNames)
 }
 
 // parsedCode has the system catalogs that store code as a parse tree, each with an expression for the trees in its row t. The whole row of

@@ -196,6 +196,9 @@ type Inspection struct {
 
 // InspectionConditions are the inputs of BuildInspection other than the client's statements and its SessionState.
 type InspectionConditions struct {
+	// HadTemporarySchema says that the connection has had temporary objects. Each such object looks like new code to the guard, so the
+	// search for new code must stay cheap.
+	HadTemporarySchema bool
 	// HadErrorOrRollback says that something has failed or was rolled back since the last Inspection.
 	HadErrorOrRollback bool
 	// KnownSettings are the names of the custom settings that are used in the database. Code that could not be analysed may have set any.
@@ -260,7 +263,7 @@ func (c *PossibleChanges) BuildInspection(kept SessionState, in InspectionCondit
 		parts = append(parts, functionSourcesQuery(c.calledFunctions))
 	}
 	if c.KnownCode != (KnownCode{}) && in.Catalogs == CanReadAllCatalogs {
-		parts = append(parts, c.KnownCode.newSettingsQuery())
+		parts = append(parts, c.KnownCode.newSettingsQuery(!in.HadTemporarySchema))
 	}
 	q.SettingsSQL = strings.Join(parts, " UNION ALL ")
 	c.LastInspection = q

@@ -120,6 +120,9 @@ func (c *Cache) NoteInspection(isPrepared bool) { c.hasInspection = isPrepared }
 // NoteTemporarySchema notes that the connection has had temporary objects.
 func (c *Cache) NoteTemporarySchema() { c.hadTemporarySchema = true }
 
+// HadTemporarySchema reports whether NoteTemporarySchema has been called.
+func (c *Cache) HadTemporarySchema() bool { return c.hadTemporarySchema }
+
 // SQLNames reports whether the server has statements made by SQL's PREPARE.
 func (c *Cache) SQLNames() bool { return c.sqlNames }
 

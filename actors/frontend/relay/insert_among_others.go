@@ -67,7 +67,9 @@ func (r *ChunkForwarder) presentStatement() (text []byte, bind request.Bind) {
 	return r.Session.PreparedNames.Known(bind.Statement), bind
 }
 
-func (l *Lease) followsInsert() bool { return l.sequences.insert != nil && len(l.sequences.insert.text) > 0 }
+func (l *Lease) followsInsert() bool {
+	return l.sequences.insert != nil && len(l.sequences.insert.text) > 0
+}
 
 // HasUncheckedInsert reports whether an INSERT has succeeded among stale sequence values, and NewInsertCheck has not been called since.
 func (l *Lease) HasUncheckedInsert() bool {

@@ -38,6 +38,7 @@ func (l *Lease) NeedsInspection() bool {
 	}
 	query := session.UninspectedChanges.BuildInspection(session.SettingsAndPins(), state.InspectionConditions{
 		HadErrorOrRollback:     l.HadErrorOrRollback,
+		HadTemporarySchema:     l.Backend.Statements().HadTemporarySchema(),
 		KnownSettings:          l.CatalogWatch().CustomSettingNames(),
 		InspectionRestrictions: *l.Backend.Session.InspectionRestrictions(),
 	})

@@ -28,7 +28,7 @@ type clientNamedStatements struct {
 	queryAwaitsParse bool
 	// precedesQuery is set while a Query with such statements in front of it is unanswered. pendingDeallocates lists, in order, the names in
 	// that Query's DEALLOCATE statements that have not succeeded yet.
-	precedesQuery     bool
+	precedesQuery      bool
 	pendingDeallocates []string
 }
 

@@ -127,8 +127,8 @@ func TestPlainIndexKeepsTheCatalog(t *testing.T) {
 	t.Parallel()
 	l, a, _ := newSharedConnection(t, "")
 	locker := MustLogin(t, l.Direct(), "user", "postgres")
-	// A catalog that is outdated cannot be read again. blockCatalogReads would also block the DROP TABLE.
-	locker.Does(t, "BEGIN", "LOCK pg_policy")
+	// A catalog that is outdated cannot be read again. blockCatalogReads would also block the DROP TABLE, and no login follows.
+	locker.Does(t, "BEGIN", "LOCK pg_range")
 	a.Does(t, "CREATE TEMP TABLE t (a int)", "CREATE INDEX ON t (a)", "ALTER TABLE t ADD PRIMARY KEY (a)", "DROP TABLE t")
 	Same(t, "the catalog is known", l.CatalogIs("known"), true)
 }
