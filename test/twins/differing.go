@@ -68,8 +68,9 @@ var resetInFunction = subject{
 
 var (
 	readProcess = shows(`SELECT pg_backend_pid()::text`)
-	// It returns one row, so that the command tag does not depend on the number of statements.
-	readPrepared = shows(`SELECT coalesce(json_agg(statement), '[]')::text FROM pg_prepared_statements`)
+	// It returns one row, so that the command tag does not depend on the number of statements. The lookup of a name keeps Fencepost from
+	// preparing copies, which fail for a statement that DDL has made invalid.
+	readPrepared = shows(`SELECT coalesce(json_agg(statement), '[]')::text FROM pg_prepared_statements WHERE NOT name = ''`)
 )
 
 // serverProcess has statements that show the server connection itself.
