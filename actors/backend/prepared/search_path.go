@@ -12,7 +12,7 @@ import (
 
 // A server analyzes a statement again if search_path differs from that of the statement's last use, and then finds the tables that were
 // created meanwhile. On a shared connection, that last use may have been another client's, under the very path to which this client has
-// changed. So the server is told to analyze again (docs/dev/decisions/0146-a-change-of-search-path.md).
+// changed. So the server is told to analyze again (docs/dev/decisions/0146-when-shared-plans-are-discarded.md).
 
 // searchPath tracks search_path and the role in the present holder's session.
 type searchPath struct {

@@ -10,7 +10,7 @@ import (
 )
 
 // A server keeps a cached plan when a planner setting changes, and when a new table hides the one in the plan. This file decides when a
-// client must not get the plans that a session has (docs/dev/decisions/0146-a-change-of-search-path.md).
+// client must not get the plans that a session has (docs/dev/decisions/0146-when-shared-plans-are-discarded.md).
 
 // A new client causes at most one discard for each newClientInterval, after a burst of newClientBurst. Clients that log in for each request
 // would otherwise have every statement planned again all the time.
