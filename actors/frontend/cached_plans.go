@@ -35,17 +35,17 @@ func (f *Frontend) hasUnfitFunctionPlans() bool {
 	if !server.HasFunctionPlans() {
 		return false
 	}
-	return !server.FunctionPlansMatch(f.session.Settings) || f.firstRequestChangesPlanner() || server.TakeDiscardForNewClient(f.connected, f.Now())
+	return !server.FunctionPlansMatch(f.session.Settings) || f.firstRequestChangesPlanning() || server.TakeDiscardForNewClient(f.connected, f.Now())
 }
 
-// firstRequestChangesPlanner reports whether the lease begins with a text that would run other clients' plans under its own SET. The relay
-// cannot put a request of its own between a prelude and that text.
-func (f *Frontend) firstRequestChangesPlanner() bool {
+// firstRequestChangesPlanning reports whether the lease begins with a text that would run other clients' plans after its own SET or DDL. The
+// relay cannot put a request of its own between a prelude and that text.
+func (f *Frontend) firstRequestChangesPlanning() bool {
 	first := f.attempt.firstText()
-	if first == nil || !relay.SetsFormatSetting(first.Facts) || !f.lease.Backend.Session.HasInheritedFunctionPlans() {
+	if first == nil || !relay.MayChangePlanning(first.Facts) || !f.lease.Backend.Session.HasInheritedFunctionPlans() {
 		return false
 	}
-	return relay.PlansFunctionsUnderOwnSettings(first.Facts, f.stashedRequest().IndirectSideEffects(f.latestCatalog()).Flags)
+	return relay.MayCacheFunctionPlans(f.stashedRequest().IndirectSideEffects(f.latestCatalog()).Flags)
 }
 
 // canReuseCachedConversions reports whether the client can use the connection's cached plans. They may contain values, such as timestamptz

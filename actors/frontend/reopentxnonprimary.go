@@ -59,7 +59,7 @@ func (f *Frontend) onTransactionReopened(answers []byte) {
 	if f.opening.moved.HasSettings {
 		b.Statements().NoteParseContextChange()
 		l.FormatPlans.FormatsMayHaveChanged = true
-		l.MayHaveChangedPlanner = true
+		l.MayPlanDifferently = true
 	}
 	if b.Session.TrackedParams() != f.session.Tracked {
 		f.session.Tracked = b.Session.TrackedParams()

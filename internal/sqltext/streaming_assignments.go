@@ -10,6 +10,9 @@ import (
 // blockOpeningWords are the words of PL/pgSQL that a statement can follow without a semicolon.
 var blockOpeningWords = []string{"begin", "then", "else", "loop"}
 
+// wordsBeforeExecute precede dynamic SQL inside a statement: FOR … IN EXECUTE, and OPEN … FOR EXECUTE.
+var wordsBeforeExecute = []string{"in", "for"}
+
 // beginAssignment starts to collect a SET, a RESET or a call of set_config for a Lexer.
 func (s *StreamingSetScanner) beginAssignment(head []byte) {
 	s.endAssignment()
@@ -76,12 +79,14 @@ func (s *StreamingSetScanner) endBlock() {
 	}
 }
 
-// noteBlockWord is called for each word in the body of a DO block.
-func (s *StreamingSetScanner) noteBlockWord(word []byte) {
+// noteBlockWord is called for each word in the body of a DO block. isFirst says that the word begins a statement.
+func (s *StreamingSetScanner) noteBlockWord(word []byte, isFirst bool) {
 	if slices.Contains(blockOpeningWords, string(word)) {
 		s.position = beforeStatement
 	}
-	if string(word) == "execute" {
+	// Elsewhere the word belongs to GRANT or CREATE TRIGGER.
+	if string(word) == "execute" && (isFirst || s.mayPrecedeExecute) {
 		s.MaySetUnlistedName = true
 	}
+	s.mayPrecedeExecute = slices.Contains(wordsBeforeExecute, string(word))
 }

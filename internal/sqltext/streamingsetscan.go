@@ -1,6 +1,9 @@
 package sqltext
 
-import "slices"
+import (
+	"slices"
+	"unicode/utf8"
+)
 
 // txnScopedSetWords are the words after SET that limit its effect to the current transaction.
 var txnScopedSetWords = []string{"local", "transaction", "constraints"}
@@ -23,12 +26,16 @@ type StreamingSetScanner struct {
 	// block scans the body of the present DO statement, and has isBlock set.
 	block   *StreamingSetScanner
 	isBlock bool
+	// mayPrecedeExecute is set if the block's last word was one of wordsBeforeExecute.
+	mayPrecedeExecute bool
 
 	// followsSetConfig is set from the word set_config to the next comma. argument has the text from the call's parenthesis on.
 	followsSetConfig bool
 	argument         []byte
 	within           lexicalState
 	position         statementPosition
+	// isEscapeString is set if backslashes are certain to be escapes in the last string. escapesNext is set after such an escape has begun.
+	isEscapeString, escapesNext bool
 	// last is the previous byte, or 0 if that byte cannot begin a pair such as /*.
 	last byte
 	// word is the beginning of the present word or quoted name in lower case, or the tag of a dollar quote.
@@ -92,6 +99,7 @@ func (s *StreamingSetScanner) scanCodeByte(last, c byte) {
 		s.appendToWord(c)
 		return
 	}
+	beginsEscapeString := string(s.word) == "e" || last == '\'' && s.isEscapeString
 	if len(s.word) > 0 {
 		s.endWord(c)
 	}
@@ -100,6 +108,7 @@ func (s *StreamingSetScanner) scanCodeByte(last, c byte) {
 		s.position = beforeStatement
 	case c == '\'':
 		s.within = inString
+		s.isEscapeString = beginsEscapeString
 	case c == '"':
 		s.within = inQuotedName
 		s.FoundSetOrLoad = s.FoundSetOrLoad || s.position == afterSet
@@ -151,19 +160,14 @@ func (s *StreamingSetScanner) endWord(next byte) {
 		s.block = &StreamingSetScanner{isBlock: true}
 	}
 	if s.isBlock {
-		s.noteBlockWord(word)
+		s.noteBlockWord(word, position == beforeStatement)
 	}
 }
 
 func (s *StreamingSetScanner) scanEnclosedByte(last, c byte) {
 	switch s.within {
 	case inString:
-		if c == '\'' {
-			s.within = inCode
-			if last == '\\' { // Whether the backslash escapes the quote depends on settings and the encoding.
-				s.giveUpOnStrings()
-			}
-		}
+		s.stringByte(last, c)
 	case inQuotedName:
 		if c == '"' {
 			s.within = inCode
@@ -183,6 +187,21 @@ func (s *StreamingSetScanner) scanEnclosedByte(last, c byte) {
 		s.dollarQuote(c)
 	case inUncertainText:
 		s.uncertainText(c)
+	}
+}
+
+func (s *StreamingSetScanner) stringByte(last, c byte) {
+	if c == '\\' && last >= utf8.RuneSelf { // In some encodings, this is the second byte of a character.
+		s.isEscapeString = false
+	}
+	isEscaped := s.escapesNext
+	s.escapesNext = c == '\\' && !isEscaped
+	switch {
+	case c != '\'':
+	case last == '\\' && !s.isEscapeString: // Whether the backslash escapes the quote depends on settings and the encoding.
+		s.giveUpOnStrings()
+	case !isEscaped:
+		s.within = inCode
 	}
 }
 

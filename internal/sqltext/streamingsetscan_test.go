@@ -9,10 +9,11 @@ func TestSetSearch(t *testing.T) {
 	for want, texts := range map[bool][]string{
 		true: {"SET a = 1", "SELECT 1;set\na.b TO 2", `SET "a.b" = local`, "SET local.a = 1", "LOAD 'x'", "SET LOCAL a = 1; SET SESSION b = 1",
 			"DO $x$ $$ $x $x$; SET a = 1", "SELECT $1, a$b$; SET a = 1", "/* /* ' */ */ SET a = 1", "-- '\nSET /**/ a = 1", `SELECT "'", 'a''b'; SET a = 1`,
-			`SELECT E'\''; SET a = 1`, "SELECT $$$$; SET a = 1", "SELECT 1 /*/ ' */; SET a = 1"},
+			`SELECT E'\''; SET a = 1`, `SELECT e'\\'; SET a = 1`, "SELECT E'\x95\\'; SET a = 1", `SELECT E'a', '\'; SET a = 1`,
+			"SELECT $$$$; SET a = 1", "SELECT 1 /*/ ' */; SET a = 1"},
 		false: {"SET LOCAL a = 1; DO $$BEGIN NULL; SET a = 1; END$$; set /* x */ local b = 1", "UPDATE t\nSET a = 1", "SELECT '; SET a = 1'",
 			"BEGIN; SET TRANSACTION READ ONLY; SET CONSTRAINTS ALL DEFERRED", "SELECT 1 -- ; SET a = 1", "/* /* */ ; SET a = 1 */", "settle",
-			"SELECT 1\x00; SET a = 1"},
+			"SELECT 1\x00; SET a = 1", `SELECT E'it\'s; SET a = 1', E'\\', E'a''b\'; SET a = 1'`},
 	} {
 		for _, sql := range texts {
 			var search StreamingSetScanner
@@ -50,7 +51,7 @@ func TestSetSearchFindsTheRole(t *testing.T) {
 // The server may or may not end a string at a quote that follows a backslash. Later calls of set_config are found in both cases.
 func TestSetSearchFindsCustomSettingsAfterBackslash(t *testing.T) {
 	const calls = `, pg_catalog.SET_CONFIG ('App.A', 'x.y', false), set_config(n, 'v.w', true), 'set_config(', set_config('app.b', '', false)`
-	for _, start := range []string{`SELECT 'C:\'`, `SELECT E'it\'s'`, `SELECT E'\\'`} {
+	for _, start := range []string{`SELECT 'C:\'`, `SELECT 'it\'s'`, "SELECT E'\x95\\'"} {
 		var search StreamingSetScanner
 		for _, c := range []byte(start + calls + "\x00 set_config('after.end', '', false)") {
 			search.Feed([]byte{c})
@@ -89,6 +90,9 @@ func TestSetSearchFindsUnlistedNames(t *testing.T) {
 		"SELECT set_config('app.' || 'a', '1', false)":                                      true,
 		"DO $$BEGIN SET app.a = 1; END$$":                                                   true,
 		"DO 'BEGIN EXECUTE sql; END'":                                                       true,
+		"DO $$BEGIN FOR r IN EXECUTE sql LOOP END LOOP; END$$":                              true,
+		"DO $$BEGIN GRANT EXECUTE ON FUNCTION f TO r; END$$":                                false,
+		"DO $$BEGIN CREATE TRIGGER x BEFORE INSERT ON t EXECUTE FUNCTION f(); END$$":        false,
 		"SELECT set_config($1, $2, true), set_config('app.a', b, false)":                    false,
 		"DO $$BEGIN UPDATE t SET a = 1; PERFORM set_config('app.a', '1', false); END$$":     false,
 		"INSERT INTO t VALUES ('set_config(a, b, false)') ON CONFLICT DO UPDATE SET a = ''": false,

@@ -161,6 +161,7 @@ func (r *ChunkForwarder) noteInSessionMode(m *request.Message) {
 		}
 		r.noteCodeInSessionMode(m)
 	}
+	r.noteBoundSettingsInSessionMode(m)
 	if m.Type == wire.MsgQuery {
 		r.noteMultiCommitStatement(*facts, catalog.CatalogUntrusted)
 	}

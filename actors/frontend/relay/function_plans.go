@@ -8,37 +8,40 @@ import (
 )
 
 // The clients of a connection share the plans inside functions. A lease begins with plans that fit the client's settings. This file deals
-// with a client that changes a planner setting afterwards, as with SET LOCAL.
+// with a client that changes a planner setting afterwards, as with SET LOCAL, or creates a table that hides the one in a plan.
 
-// mayCacheFunctionPlans are the effects of a statement that may run a function in SQL or a procedural language.
-const mayCacheFunctionPlans = catalog.CallsUserFunction | catalog.RunsOpaqueCode
+// MayChangePlanning reports whether a text may change a planner setting, or the table that a name stands for.
+func MayChangePlanning(facts sqltext.Facts) bool {
+	return SetsFormatSetting(facts) || facts.Has(sqltext.MayChangeCatalog)
+}
 
-// PlansFunctionsUnderOwnSettings reports whether one text may both change a planner setting and run a function.
-func PlansFunctionsUnderOwnSettings(facts sqltext.Facts, effects catalog.EffectFlags) bool {
-	return effects&mayCacheFunctionPlans != 0 && SetsFormatSetting(facts)
+// MayCacheFunctionPlans reports whether a statement may run a function in SQL or a procedural language.
+func MayCacheFunctionPlans(effects catalog.EffectFlags) bool {
+	return effects&(catalog.CallsUserFunction|catalog.RunsOpaqueCode) != 0
 }
 
 // noteFunctionPlans is called for each statement with any effect that is being sent.
 func (l *Lease) noteFunctionPlans(facts sqltext.Facts, effects catalog.EffectFlags) {
 	resetsPlanner := facts.MayAffectSession(sqltext.ResetsSettings|sqltext.ResetsAll) && serversession.HasPlannerSettings(l.Session.Settings)
-	l.MayHaveChangedPlanner = l.MayHaveChangedPlanner || SetsFormatSetting(facts) || resetsPlanner
-	if effects&mayCacheFunctionPlans == 0 {
+	l.MayPlanDifferently = l.MayPlanDifferently || MayChangePlanning(facts) || resetsPlanner
+	if !MayCacheFunctionPlans(effects) {
 		return
 	}
 	l.Backend.Session.NoteFunctionPlans(l.Session.Settings, l.Now())
-	if l.MayHaveChangedPlanner {
+	if l.MayPlanDifferently {
 		l.Leftovers.Leftovers |= serversession.ConstantFoldedPlans
 	}
 }
 
-// discardInheritedPlans puts DISCARD PLANS in front of the present Query or Bind, if that may run a function under other planner settings
-// than the lease began with, and other clients have left plans. It may make the message wait instead.
+// discardInheritedPlans puts DISCARD PLANS in front of the present Query or Bind, if that may run a function whose plans would differ
+// from those at the start of the lease, and other clients have left plans. It may make the message wait instead.
 func (r *ChunkForwarder) discardInheritedPlans(facts sqltext.Facts) {
 	b, server := r.Backend, r.Server
-	if r.SideEffects.Flags&mayCacheFunctionPlans == 0 || !b.Session.HasInheritedFunctionPlans() {
+	if !MayCacheFunctionPlans(r.SideEffects.Flags) || !b.Session.HasInheritedFunctionPlans() {
 		return
 	}
-	if !r.MayHaveChangedPlanner && !SetsFormatSetting(facts) || !r.CanReplaceQuery() || b.Login().IsBehindPgpool {
+	needsOwnPlans := r.MayPlanDifferently || MayChangePlanning(facts)
+	if !needsOwnPlans || !r.CanReplaceQuery() || b.Login().IsBehindPgpool {
 		return
 	}
 	// A receipt exchange takes over a request that begins a transaction, and expects no other answers.

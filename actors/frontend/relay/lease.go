@@ -83,13 +83,13 @@ type leaseState struct {
 	DDL         pendingDDL           // ddltracking.go
 	Unverified  unverifiedStatements // cataloglookup.go
 	FormatPlans formatDependentPlans // formatdependentplans.go
-	// MayHaveChangedPlanner is set once the client may have changed a planner setting during the lease (function_plans.go).
-	MayHaveChangedPlanner bool
-	bindWait              unnamedBindWait    // longparse.go
-	loginDDL              loginChanges       // applyloginchanges.go
-	guard                 guardedTransaction // code_guard.go
-	ending                requestEnding      // code_guard.go
-	sequences             sequenceCalls      // currvalisolation.go
+	// MayPlanDifferently is set once the client may have changed a planner setting or run DDL during the lease (function_plans.go).
+	MayPlanDifferently bool
+	bindWait           unnamedBindWait    // longparse.go
+	loginDDL           loginChanges       // applyloginchanges.go
+	guard              guardedTransaction // code_guard.go
+	ending             requestEnding      // code_guard.go
+	sequences          sequenceCalls      // currvalisolation.go
 
 	sessionStatements *SessionModeStatements // sessionmodeprepared.go
 	sessionCode       sessionModeCode        // session_mode_leftovers.go

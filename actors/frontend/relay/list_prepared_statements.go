@@ -2,6 +2,7 @@ package relay
 
 import (
 	"bytes"
+	"encoding/binary"
 
 	"fencepost/internal/catalog"
 	"fencepost/internal/pgerr"
@@ -52,7 +53,7 @@ func (r *ChunkForwarder) showOwnStatements(facts sqltext.Facts) *pgerr.Error {
 	// Among several statements, the first may also be one that must precede the snapshot.
 	needsCopies := listing.ReadsDefinitions && facts.StatementCount == 1
 	for _, name := range names.Sorted() {
-		isRead := !listing.LooksUpName || bytes.Contains(text, []byte(name)) || bytes.Contains(r.message.Body, []byte(name))
+		isRead := !listing.LooksUpName || mentionsValue(text, r.message.Body, name)
 		switch {
 		case needsCopies && isRead && names.CanPrepareUnderClientName(name):
 			r.prepareUnderClientName(name)
@@ -61,4 +62,10 @@ func (r *ChunkForwarder) showOwnStatements(facts sqltext.Facts) *pgerr.Error {
 		}
 	}
 	return nil
+}
+
+// mentionsValue reports whether a statement's text has the value as a constant, or the body of its Bind has it as a parameter.
+func mentionsValue(text, body []byte, value string) bool {
+	parameter := append(binary.BigEndian.AppendUint32(nil, uint32(len(value))), value...)
+	return bytes.Contains(text, []byte("'"+value+"'")) || bytes.Contains(body, parameter)
 }

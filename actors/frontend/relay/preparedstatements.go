@@ -220,7 +220,7 @@ func (r *ChunkForwarder) noteBind(m request.Message, bind *request.Bind, facts s
 	if report != nil && report.LocalSetAffectsParsing(bind.Parameter) {
 		statements.NoteParseContextChange()
 		r.FormatPlans.hasSetFormatSetting = true
-		r.MayHaveChangedPlanner = true
+		r.MayPlanDifferently = true
 	}
 	if report != nil && facts.Session.SetsTempBuffers(bind.Parameter) {
 		r.tempBuffers.isResized = true

@@ -1,6 +1,8 @@
 package relay
 
 import (
+	"strings"
+
 	"fencepost/actors/backend/serversession"
 	"fencepost/actors/frontend/shared"
 	"fencepost/internal/catalog"
@@ -16,6 +18,9 @@ import (
 type sessionModeCode struct {
 	effects               catalog.EffectFlags
 	callsUnknownFunctions bool
+	// setter is the name of the last prepared statement that takes the name of a setting as a parameter. setterWords is its
+	// SessionReport.SettingsCreated, or empty if there is no such statement.
+	setter, setterWords string
 }
 
 // mayRunDDL reports whether the code can change the catalog. Creating a temporary table does not.
@@ -45,6 +50,24 @@ func (r *ChunkForwarder) noteCodeInSessionMode(m *request.Message) {
 		}
 		r.noteResetInSessionMode(r.LastSQL.Facts, &found)
 		r.noteSettingUses(r.LastSQL.Facts.Session, found.Flags)
+	}
+}
+
+// noteBoundSettingsInSessionMode records the custom settings that a Bind names for set_config().
+func (r *ChunkForwarder) noteBoundSettingsInSessionMode(m *request.Message) {
+	code := &r.sessionCode
+	switch report := r.LastSQL.Facts.Session; {
+	case m.Type == wire.MsgParse && report != nil && strings.Contains(report.SettingsCreated, "$"):
+		parse, _ := m.AsParse()
+		code.setter = string(parse.Name)
+		code.setterWords = report.SettingsCreated
+	case code.setterWords == "":
+	case m.IsUnnamedParse() && code.setter == "":
+		code.setterWords = ""
+	case m.Type == wire.MsgBind:
+		if bind, hasNames := m.AsBind(); hasNames && string(bind.Statement) == code.setter {
+			r.noteBoundSettingsCreated(code.setterWords, &bind)
+		}
 	}
 }
 

@@ -85,6 +85,36 @@ func TestNewClientsFunctionFindsNewTable(t *testing.T) {
 	}
 }
 
+func TestFunctionFindsTableOfItsOwnTransaction(t *testing.T) {
+	t.Parallel()
+	const call, fill = "SELECT public.age()", "INSERT INTO orders VALUES ('new')"
+	for _, version := range Versions(t, "12", "", "18", "19") {
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			l := newPlansLab(t, version)
+			for _, requests := range [][]string{
+				{"BEGIN", "CREATE TABLE own.orders (age text)", fill, call, "ROLLBACK"},
+				{"BEGIN; CREATE TABLE own.orders (age text);" + fill + ";" + call + "; ROLLBACK"},
+				{"BEGIN", "CREATE TEMP TABLE orders (age text)", fill, call, "ROLLBACK"},
+			} {
+				other, direct, through := MustLogin(t, l.Transaction()), MustLogin(t, l.Direct()), MustLogin(t, l.Transaction())
+				through.Does(t, "CREATE TEMP TABLE first ()", "DROP TABLE first") // The server plans again by itself only for the first one.
+				leavesPlans(t, l, other, Query(call))
+				for _, c := range []*Raw{through, direct} { // One after the other, because both create the same table.
+					var answers string
+					for _, sql := range requests {
+						answer, err := c.Exchange(1, Query(sql))
+						Must(t, err)
+						answers += answer
+					}
+					Mentions(t, requests[0]+" and what follows", answers, "D[new]")
+				}
+				other.Asks(t, call, "old")
+			}
+		})
+	}
+}
+
 // The client was connected before the DDL, and changes its path in a way that Fencepost cannot follow.
 func TestHiddenChangeOfPathFindsNewTable(t *testing.T) {
 	t.Parallel()

@@ -152,3 +152,15 @@ func TestUnsetSettingsInSessionMode(t *testing.T) {
 		})
 	}
 }
+
+func TestSettingWithABoundNameInSessionMode(t *testing.T) {
+	t.Parallel()
+	for _, version := range Versions(t, "12", "", "18", "19") {
+		l := NewLab(t, version, "default_pool_size = 1", "quick_pool_size = 0")
+		earlier := MustLogin(t, l.Session())
+		_, err := earlier.Exchange(1, Script(Run("SELECT set_config($1, $2, true)", "app.actor", "alice"), Sync)...)
+		Must(t, err)
+		earlier.Terminate()
+		answersAlike(t, MustLogin(t, l.Direct()), MustLogin(t, l.Session()), Query("SELECT current_setting('app.actor', true)"))
+	}
+}

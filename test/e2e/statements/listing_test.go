@@ -76,13 +76,14 @@ func TestClientFindsItsStatementsByName(t *testing.T) {
 			{Parse("stale", "TABLE gone"), Sync},
 			{Query("DROP TABLE gone")},
 			{Query("SELECT name FROM pg_prepared_statements ORDER BY name")},
+			{Query("SELECT statement AS not_stale FROM pg_prepared_statements WHERE name = 'mine'")},
 			{Query("BEGIN; " + exists + "'stale'")},
 			{Query("DEALLOCATE stale")},
 			{Query(exists + "'stale'; " + exists + "'by_sql'; COMMIT")},
 			{Query("DEALLOCATE by_sql")},
 			{Once("mine")},
 		} {
-			if isPinned := i > 12 && i < 20; !isPinned {
+			if isPinned := i > 12 && i < 21; !isPinned {
 				other.Says(t, "3 1 Z[I]", CloseStatement("theirs"), Parse("theirs", "SELECT 1"), Sync)
 				other.Asks(t, exists+"'mine'", "0")
 			}
