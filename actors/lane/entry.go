@@ -219,8 +219,9 @@ func (e *entry) opened() {
 	l, hp := e.hp.lane, e.hp
 	connected := &shard.Connected{Host: hp.host, Backend: e.b.ID(), At: l.loop.Now()}
 	if p := e.b.Proof(); p != nil {
-		o := p.Observation(role.Host(hp.host), role.Fence)
-		connected.Observation = &o
+		if !p.IsMaskedByClient() {
+			connected.Observation = new(p.Observation(role.Host(hp.host), role.Fence))
+		}
 		if e.shard == l.spec.Shard {
 			e.shard.Lend(l.key.ServerUser, l.spec.DBName, l.spec.Source)
 		}

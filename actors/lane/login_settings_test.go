@@ -7,6 +7,7 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/lane/pool"
+	"fencepost/actors/shard"
 	"fencepost/internal/state"
 )
 
@@ -92,4 +93,21 @@ func TestMinPoolSizeTakesNoSlotFromLoginSettings(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestReadOnlyClientGivesTheShardNoEvidence(t *testing.T) {
+	inRoles(t, 1, func(r *roles) {
+		masked := primary(1)
+		masked.ReadOnlyByClient = true
+		r.hosts[hostA].server.SetIdentity(masked)
+		p := r.with(ReadWrite)
+		over := r.doubt()
+		p.ask()
+		r.served(hostA, p)
+		over()
+		connected, observed := toldOf[*shard.Connected](r), toldOf[*shard.Observed](r)
+		if len(connected) != 1 || connected[0].Observation != nil || len(observed) > 0 {
+			t.Errorf("the shard was told %+v and %+v", connected, observed)
+		}
+	})
 }

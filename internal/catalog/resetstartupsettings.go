@@ -79,7 +79,10 @@ func (r *SettingsResetByCode) FirstAmong(settings state.Settings) string {
 func LoginSettingsOf(startup state.Settings) state.Settings {
 	return state.MakeSettings(slices.DeleteFunc(startup.List(), func(x state.Setting) bool {
 		// Many clients have an application_name of their own, so it would split every pool.
-		return x.Name == "application_name" || x.Name == sqltext.ReadsOption || isEquivalentToDefault(x)
+		isLeftOut := x.Name == "application_name" || x.Name == sqltext.ReadsOption
+		// A connection that logs in as writable would never learn that its server has been made read-only.
+		forcesWrites := x.Name == "default_transaction_read_only" && x.Value != "on"
+		return isLeftOut || forcesWrites || isEquivalentToDefault(x)
 	}))
 }
 

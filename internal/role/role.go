@@ -145,6 +145,9 @@ func (o Observation) String() string {
 	return s + fmt.Sprintf(" (%s)", o.Source)
 }
 
+// IsMaskedByClient reports whether a startup packet has hidden whether the server takes writes. The identity is then no evidence for a shard.
+func (id Identity) IsMaskedByClient() bool { return !id.InRecovery && id.ReadOnlySource == "client" }
+
 // Observation makes one of the identity that a host gave between asked and answered.
 func (id Identity) Observation(h Host, source Source, asked, answered time.Time) Observation {
 	o := Observation{

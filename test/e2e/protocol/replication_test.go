@@ -35,7 +35,7 @@ func TestReplicationConnections(t *testing.T) {
 	g.SQL(`CREATE FUNCTION public.lie(text, text) RETURNS bool LANGUAGE plpgsql AS $$BEGIN RAISE 'a lie'; END$$;
 		CREATE OPERATOR public.= (leftarg = text, rightarg = text, function = public.lie)`)
 	liar := MustLogin(t, g.Transaction(), "user", "postgres", "replication", "database", "options", "-c search_path=public,pg_catalog -c default_transaction_read_only=on")
-	liar.Says(t, "T D[on|off] C[SELECT 1] Z[I]", Query("SELECT setting, reset_val FROM pg_settings WHERE name LIKE 'default_transaction_read_only'"))
+	liar.Says(t, "T D[on|on] C[SELECT 1] Z[I]", Query("SELECT setting, reset_val FROM pg_settings WHERE name LIKE 'default_transaction_read_only'"))
 	liar.Terminate()
 
 	g.Promote(g.Nodes[1])

@@ -244,7 +244,7 @@ func TestCodeResetsTimeoutsAndDefaultsToTheConnectionString(t *testing.T) {
 				"CREATE FUNCTION memory() RETURNS text LANGUAGE plpgsql AS $$BEGIN SET LOCAL work_mem TO DEFAULT; RETURN "+shown+"; END$$")
 			for _, at := range []Place{l.Transaction(), l.Session()} {
 				for _, options := range []string{
-					"-c default_transaction_isolation=serializable -c default_transaction_read_only=on -c default_transaction_deferrable=on",
+					"-c default_transaction_isolation=serializable -c default_transaction_read_only=true -c default_transaction_deferrable=on",
 					"-c statement_timeout=77s -c work_mem=7MB",
 					"",
 				} {

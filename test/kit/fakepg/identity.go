@@ -15,9 +15,11 @@ import (
 type Identity struct {
 	InRecovery bool
 	ReadOnly   bool // by its configuration file
-	SystemID   uint64
-	Timeline   uint32 // 0: not known
-	LSN        uint64
+	// ReadOnlyByClient makes the session read-only as by its startup packet.
+	ReadOnlyByClient bool
+	SystemID         uint64
+	Timeline         uint32 // 0: not known
+	LSN              uint64
 	// Received is how much WAL a standby has received, if that is more than the LSN that it has replayed.
 	Received uint64
 	// Receiver is the process of a standby's WAL receiver, or 0 if it has no connection to its upstream server.
@@ -95,6 +97,9 @@ func (id Identity) Row(pid uint32) [][]byte {
 	}
 	if id.ReadOnly {
 		row[2], row[3] = text("on"), text("configuration file")
+	}
+	if id.ReadOnlyByClient {
+		row[2], row[3] = text("on"), text("client")
 	}
 	if id.Synchronous {
 		row[14] = text("t")
