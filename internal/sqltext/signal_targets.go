@@ -54,6 +54,7 @@ func (s *signalScanner) scanBody(body []byte, withStrings bool) {
 
 // scanAfter looks ahead from the name of a function or column. l is positioned after t.
 func (s *signalScanner) scanAfter(l Lexer, t Token) {
+	isValue := t.Class == Number || t.Class == Parameter
 	switch {
 	case l.IsNamed(t, cancelBackend, terminateBackend) && l.acceptChar('('):
 		ahead := l
@@ -63,7 +64,7 @@ func (s *signalScanner) scanAfter(l Lexer, t Token) {
 		}
 	case l.IsNamed(t, "pid") && (l.acceptChar('=') || l.acceptKeyword("in")):
 		s.scanOperand(l)
-	case (t.Class == Number || t.Class == Parameter) && l.acceptChar('=') && l.IsNamed(l.nextAfterQualifiers(), "pid"):
+	case isValue && l.acceptChar('=') && l.IsNamed(l.nextAfterQualifiers(), "pid"):
 		s.scanOperand(NewLexer(l.Bytes(t)))
 	case s.throughFunction && t.IsName() && l.acceptChar('('):
 		for s.scanArgument(&l) && l.acceptChar(',') {

@@ -20,7 +20,8 @@ func (s *StreamingSetScanner) beginAssignment(head []byte) {
 }
 
 func (s *StreamingSetScanner) scanAssignmentByte(c byte) {
-	endsStatement := c == 0 || c == ';' && (s.within == inCode || s.within == inUncertainText)
+	mayBeCode := s.within == inCode || s.within == inUncertainText
+	endsStatement := c == 0 || c == ';' && mayBeCode
 	if endsStatement || len(s.assignment) >= longestArgument {
 		s.endAssignment()
 		return

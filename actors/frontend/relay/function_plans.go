@@ -45,7 +45,8 @@ func (r *ChunkForwarder) discardInheritedPlans(facts sqltext.Facts) {
 		return
 	}
 	// A receipt exchange takes over a request that begins a transaction, and expects no other answers.
-	mayAddRequest := server.TxStatus() == wire.TxOpen || !r.Route.Failover.ResolvesCommits
+	mayHaveReceipt := server.TxStatus() != wire.TxOpen && r.Route.Failover.ResolvesCommits
+	mayAddRequest := server.IsBetweenRequests() && !mayHaveReceipt && !b.HasPrelude()
 	switch {
 	case r.message.Type == wire.MsgQuery && server.OwesReadyForQuery():
 		r.WaitForAnswers() // An earlier request may make the transaction fail.
@@ -54,7 +55,7 @@ func (r *ChunkForwarder) discardInheritedPlans(facts sqltext.Facts) {
 		r.BeginEdit()
 		r.EditedOutput = b.Statements().AppendDiscardPlans(r.EditedOutput)
 		b.Session.ForgetFunctionPlans()
-	case server.IsBetweenRequests() && mayAddRequest && !b.HasPrelude() && !r.mustPrecedeSnapshot(facts):
+	case mayAddRequest && !r.mustPrecedeSnapshot(facts):
 		r.BeginEdit()
 		r.EditedOutput = b.AppendDiscardPlansRequest(r.EditedOutput)
 		b.Session.ForgetFunctionPlans()
