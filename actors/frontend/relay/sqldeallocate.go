@@ -20,7 +20,8 @@ import (
 // unanswered, it makes the Query wait instead. The parameter dropped is the Query's SessionReport.DeallocatedNames.
 func (r *ChunkForwarder) trackDeallocates(dropped []string) {
 	names := r.Session.PreparedNames
-	if names == nil || !r.CanReplaceQuery() || r.nameIsUncertain() || !slices.ContainsFunc(dropped, names.CanHavePlaceholder) {
+	canTrackNames := names != nil && r.CanReplaceQuery() && !r.nameIsUncertain()
+	if !canTrackNames || !slices.ContainsFunc(dropped, names.CanHavePlaceholder) {
 		return
 	}
 	if !r.Server.AllAnswered() { // The command tags and errors of earlier messages must not be mistaken for those of this Query.
