@@ -16,7 +16,7 @@ import (
 // Clients attach only to the shared pool's lane. That lane passes their checkouts on, through Lanes, which makes the other lanes on demand.
 
 // keepLoginSettingsLaneFor is how long a lane with LoginSettings stays without a connection and without a checkout.
-const keepLoginSettingsLaneFor = time.Minute
+const keepLoginSettingsLaneFor = 10 * time.Second
 
 func (k PoolKey) hasLoginSettings() bool { return k.LoginSettings != state.Settings{} }
 
