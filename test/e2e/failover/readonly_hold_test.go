@@ -126,6 +126,13 @@ func TestSwitchoverFromAReadOnlyPrimaryIsNotHeld(t *testing.T) {
 	for _, p := range poolers {
 		Await(t, p.Name+" has seen the setting", func() bool { return strings.Contains(p.Log(), "it is read-only by its own settings") })
 	}
+	// The server cannot show a transaction that Fencepost has let through just before, and that has not reached it yet.
+	for i, w := range writers {
+		Await(t, "the client of "+poolers[i].Name+" waits", func() bool {
+			acks := w.Acks()
+			return time.Since(acks[len(acks)-1].At) > time.Second
+		})
+	}
 	g.Until(old, "SELECT count(*) = 0 FROM pg_stat_activity WHERE usename = '"+AppUser+"' AND xact_start IS NOT NULL AND application_name NOT LIKE 'fencepost%'")
 	Must(t, g.Cluster.CatchUp(t.Context()))
 	g.Promote(next)
