@@ -37,7 +37,11 @@ func (f *Frontend) advanceAfterAnswer() {
 	case f.failover.RunsReadOnlyReplay(): // a read was repeated after a lost connection, in a read-only transaction that must now end
 		f.failover.EndReadOnlyReplay()
 	case len(l.Features) > 0 && f.tryRunFeatureQuery(relay.Feature.QueryWhenAllAnswered):
-	case l.InTransaction(), f.Mode == shared.SessionMode: // the client keeps the connection
+	case l.InTransaction(): // the client keeps the connection
+	case f.Mode == shared.SessionMode:
+		if l.LacksLoginSettings() { // Only the catalog shows which of its statements must be refused.
+			f.requestCatalogIfDue()
+		}
 	default:
 		f.finishTransaction()
 	}

@@ -53,7 +53,6 @@ func (f *Frontend) chooseLoginSettings(m request.Message) state.Settings {
 		risk = max(risk, shared.UnknownReset)
 	}
 	if !f.Deps.LoginSettings.Admit(&f.session.LoginSettingsPlace, f.Route, settings, risk, f.Now()) {
-		f.checkStatementsInSessionMode()
 		return client.NoSettings
 	}
 	return settings
@@ -73,14 +72,6 @@ func (f *Frontend) fearsResetByUnknownCode() bool {
 	return lacksCatalog && relay.HasMoreThanFormats(f.LoginSettingsOf(startup))
 }
 
-// checkStatementsInSessionMode is for a client whose connection will lack its startup settings. In session mode, the client's statements
-// are then followed like those of a pinned client in transaction mode, so that code which resets such a setting is refused.
-func (f *Frontend) checkStatementsInSessionMode() {
-	if f.Mode == shared.SessionMode {
-		f.Mode = shared.TransactionMode
-	}
-}
-
 // hasLoggedInWithNamesake reports whether b's startup packet had the name of the client's role, but that name belongs to another role by
 // now. RESET ROLE would switch to that other role. OIDs can be compared only within one cluster.
 func (f *Frontend) hasLoggedInWithNamesake(b *backend.Backend) bool {
@@ -93,7 +84,6 @@ func (f *Frontend) hasLoggedInWithNamesake(b *backend.Backend) bool {
 // new login the same session any more, as after a rename of its role. On a direct connection, its session would go on too.
 func (f *Frontend) checkOutSharedInstead() {
 	f.session.LoginSettingsAreInvalid = true
-	f.checkStatementsInSessionMode()
 	f.repeatCheckoutWith(client.NoSettings)
 }
 

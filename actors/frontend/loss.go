@@ -7,6 +7,7 @@ import (
 	"fencepost/actors/frontend/failover"
 	"fencepost/actors/frontend/phase"
 	"fencepost/actors/frontend/relay"
+	"fencepost/actors/frontend/shared"
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/pgerr"
@@ -66,9 +67,9 @@ func (f *Frontend) superseded(m *lane.Superseded) {
 
 // canMoveNow reports whether this is an idle session of session mode that failover_replay_session_state lets move to another connection.
 func (f *Frontend) canMoveNow() bool {
-	mayMove := f.session.InSessionMode && !f.session.EndsWithBackend
+	isFollowed := f.session.InSessionMode && f.Mode != shared.SessionMode
 	isIdle := f.phase == phase.Active && f.isIdleWithBackend()
-	return mayMove && isIdle && f.session.Pins == 0
+	return isFollowed && isIdle && f.session.Pins == 0
 }
 
 // loseConnection ends the lease. why is a sentence for the client.

@@ -4,17 +4,12 @@ import (
 	"fencepost/actors/frontend/listen"
 	"fencepost/actors/frontend/phase"
 	"fencepost/actors/frontend/relay"
-	"fencepost/internal/state"
 )
 
 // This file connects a session with its LISTEN channels. Package listen explains how the channels move between server connections.
 
 // noteListen notes that the client's server connection may listen to new channels.
 func (f *Frontend) noteListen() {
-	if f.session.EndsWithBackend {
-		f.session.Pins |= state.PinListen
-		return
-	}
 	if f.listening == nil {
 		f.listening = listen.New(&f.lease.Lease)
 	}

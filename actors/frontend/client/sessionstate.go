@@ -72,9 +72,6 @@ type SessionState struct {
 	PreferLastBackendLeases uint8
 	// InSessionMode is set if the pool mode is session. The client then keeps its connection whatever it does.
 	InSessionMode bool
-	// EndsWithBackend is set in session mode, unless failover_replay_session_state lets the session move to another connection. Such a
-	// client listens on its own connection.
-	EndsWithBackend bool
 	// InspectionFailed is set if the inspection has ended in an error, so that the client must stay on its connection. The inspection is
 	// tried again after the next request.
 	InspectionFailed bool

@@ -146,7 +146,7 @@ func (h *Handler) gatherLossFacts(status *SessionSnapshot) (replay.Loss, replay.
 		kept = false
 	}
 	unanswered.BuiltinsOnly = status.builtinsOfTransaction()
-	hasState := session.EndsWithBackend || session.Pins != 0 || journal.SessionChanged()
+	hasState := status.Mode == shared.SessionMode || session.Pins != 0 || journal.SessionChanged()
 	// Statement mode ends a session whose request leaves a transaction open.
 	wouldBeRefused := status.Mode == shared.StatementMode && unanswered.Kind == replay.KindBeginAndMore
 	hasAllAnswers := l.Backend.LastCode() != "" // A server announces its end after all its answers.

@@ -62,7 +62,7 @@ func (r *ChunkForwarder) whyBackendCannotRun(facts sqltext.Facts) *pgerr.Error {
 	if e := r.hideStaleSequenceValues(facts); e != nil || r.IsStopped {
 		return e
 	}
-	if e := r.checkResetOfStartupSettings(facts); e != nil {
+	if e := r.checkResetOfStartupSettings(facts, &r.SideEffects); e != nil {
 		return e
 	}
 	r.discardInheritedPlans(facts)
@@ -82,6 +82,17 @@ func (l *Lease) wouldPin(shown *sqltext.SessionReport) bool {
 func (r *ChunkForwarder) CanReplaceQuery() bool {
 	server := r.Server
 	return !server.SkipsUntilSync() && !server.CopyingIn() && !server.CannotMatchAnswers()
+}
+
+// Refuse makes a Query or a message of the extended protocol fail with e. If that is not possible, it returns e, which ends the session.
+func (r *ChunkForwarder) Refuse(m request.Message, e *pgerr.Error) *pgerr.Error {
+	if m.Type != wire.MsgQuery {
+		return r.RefuseBind(m, e)
+	}
+	if !r.RefuseQuery(m, e) {
+		return e
+	}
+	return nil
 }
 
 // RefuseQuery replaces a Query by a message that fails at the server, and the client gets e in place of the server's error (see
@@ -152,8 +163,7 @@ func (r *ChunkForwarder) noteLongQuery(m request.Message) {
 // noteFunctionCall records the possible side effects of a FunctionCall message. A returned error ends the session.
 func (r *ChunkForwarder) noteFunctionCall(m request.Message) *pgerr.Error {
 	if r.Mode == shared.SessionMode {
-		r.noteFunctionCallInSessionMode(m)
-		return nil
+		return r.noteFunctionCallInSessionMode(m)
 	}
 	r.lastUnnamedParse.hasNoSideEffects = false // The function may run DDL.
 	known := r.CurrentCatalog()

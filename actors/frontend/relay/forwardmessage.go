@@ -140,7 +140,10 @@ func (r *ChunkForwarder) editMessage() *pgerr.Error {
 		r.SawTerminate = true
 		r.IsStopped = true
 	case r.Mode == shared.SessionMode:
-		// Nothing is edited in session mode. In the other modes, editQuery and editStatementMessage record the same changes.
+		if e := r.refuseResetInSessionMode(*m); e != nil || r.IsStopped || r.MessageIsRecorded {
+			return e
+		}
+		// Nothing else is edited in session mode. In the other modes, editQuery and editStatementMessage record the same changes.
 		r.noteInSessionMode(m)
 	case m.Type == wire.MsgQuery:
 		return r.editQuery(*m)

@@ -54,12 +54,12 @@ func HasMoreThanFormats(settings state.Settings) bool {
 	return false
 }
 
-// checkResetOfStartupSettings records the risk that the statement with r.SideEffects resets a startup setting, for the later checkouts of
+// checkResetOfStartupSettings records the risk that a statement with these effects resets a startup setting, for the later checkouts of
 // all clients with the same settings. It returns an error if the statement is known to reset one, and this connection has logged in
 // without it.
-func (r *ChunkForwarder) checkResetOfStartupSettings(facts sqltext.Facts) *pgerr.Error {
+func (r *ChunkForwarder) checkResetOfStartupSettings(facts sqltext.Facts, effects *catalog.SideEffects) *pgerr.Error {
 	const maySet = catalog.SetsNamedSettings | catalog.SetsComputedName | catalog.RunsOpaqueCode
-	isHarmless := r.SideEffects.ResetSettings == nil && r.SideEffects.Flags&maySet == 0
+	isHarmless := effects.ResetSettings == nil && effects.Flags&maySet == 0
 	if isHarmless || r.Session.StartupSettings == client.NoSettings {
 		return nil
 	}
@@ -67,13 +67,13 @@ func (r *ChunkForwarder) checkResetOfStartupSettings(facts sqltext.Facts) *pgerr
 	if settings == client.NoSettings {
 		return nil
 	}
-	risk := ResetRiskOf(facts, &r.SideEffects, settings, r.CurrentCatalog().Catalog != catalog.NotLoaded)
+	risk := ResetRiskOf(facts, effects, settings, r.CurrentCatalog().Catalog != catalog.NotLoaded)
 	if risk == shared.NoReset {
 		return nil
 	}
 	isAdmitted := r.Deps.LoginSettings.Admit(&r.Session.LoginSettingsPlace, r.Route, settings, risk, r.Now())
 	hasLoggedInWithThem := r.Backend.Login().ClientSettings.WithoutRoleOID() == settings.WithoutRoleOID()
-	switch name := r.SideEffects.ResetSettings.FirstAmong(settings); {
+	switch name := effects.ResetSettings.FirstAmong(settings); {
 	case risk < shared.KnownReset, hasLoggedInWithThem:
 		return nil
 	case r.Session.LoginSettings != client.NoSettings && r.Backend.Login().ClientSettings == client.NoSettings:
@@ -99,16 +99,12 @@ func (l *Lease) resetsOfLongQuery(m request.Message) *catalog.SettingsResetByCod
 // checkLongQueryFragment scans a further fragment of a long Query. The server has the beginning already, so the Query cannot be replaced
 // any more, and an error ends the session.
 func (r *ChunkForwarder) checkLongQueryFragment(body []byte) *pgerr.Error {
-	resetNames := r.Session.UninspectedChanges.ScanLongQueryFragment(body)
-	r.SideEffects = catalog.SideEffects{ResetSettings: catalog.ResetsOf(resetNames...)}
-	return r.checkResetOfStartupSettings(sqltext.Facts{})
-}
-
-// noteResetInSessionMode records that the client's code resets a setting with which its connection has logged in. The set of settings then
-// gives up its place when its clients have left.
-func (l *Lease) noteResetInSessionMode(facts sqltext.Facts, effects *catalog.SideEffects) {
-	settings := l.Session.LoginSettings
-	if effects.ResetSettings != nil && ResetRiskOf(facts, effects, settings, true) == shared.KnownReset {
-		l.Deps.LoginSettings.Admit(&l.Session.LoginSettingsPlace, l.Route, settings, shared.KnownReset, l.Now())
+	var resetNames []string
+	if scanner := r.sessionCode.longText; scanner != nil {
+		scanner.Feed(body)
+		resetNames = scanner.ResetNames
+	} else {
+		resetNames = r.Session.UninspectedChanges.ScanLongQueryFragment(body)
 	}
+	return r.checkResetOfStartupSettings(sqltext.Facts{}, &catalog.SideEffects{ResetSettings: catalog.ResetsOf(resetNames...)})
 }

@@ -6,6 +6,7 @@ import (
 	"fencepost/actors/backend/serversession"
 	"fencepost/actors/frontend/shared"
 	"fencepost/internal/catalog"
+	"fencepost/internal/pgerr"
 	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
@@ -21,6 +22,8 @@ type sessionModeCode struct {
 	// setter is the name of the last prepared statement that takes the name of a setting as a parameter. setterWords is its
 	// SessionReport.SettingsCreated, or empty if there is no such statement.
 	setter, setterWords string
+	// longText scans the last text that was too long to be analysed. It is nil if the connection has the client's login settings.
+	longText *sqltext.StreamingSetScanner
 }
 
 // mayRunDDL reports whether the code can change the catalog. Creating a temporary table does not.
@@ -71,14 +74,16 @@ func (r *ChunkForwarder) noteBoundSettingsInSessionMode(m *request.Message) {
 	}
 }
 
-// noteFunctionCallInSessionMode records the effects of the function that a FunctionCall message calls.
-func (l *Lease) noteFunctionCallInSessionMode(m request.Message) {
+// noteFunctionCallInSessionMode records the effects of the function that a FunctionCall message calls. A returned error ends the session.
+func (r *ChunkForwarder) noteFunctionCallInSessionMode(m request.Message) *pgerr.Error {
 	function, hasArrived := m.FunctionOID()
 	if !hasArrived {
-		l.sessionCode.add(catalog.RunsOpaqueCode)
-		return
+		r.sessionCode.add(catalog.RunsOpaqueCode)
+		return nil
 	}
-	l.sessionCode.add(l.CurrentCatalog().FastPathCallEffects(function).Flags)
+	effects := r.CurrentCatalog().FastPathCallEffects(function)
+	r.sessionCode.add(effects.Flags)
+	return r.checkResetOfStartupSettings(sqltext.Facts{}, &effects)
 }
 
 // noteTextInSessionMode records the state that a text itself may leave. Any DDL or function call is assumed to have used a temporary table.

@@ -83,6 +83,8 @@ type SessionModeStatements struct {
 	overflow SessionModeStatement
 	// hasMultiCommit is set once any statement has had the trait sqltext.MayCommitPartway.
 	hasMultiCommit bool
+	// keepsAllTexts is set if each Bind must be checked for code that resets a startup setting.
+	keepsAllTexts bool
 	// MayHaveSQLPrepared is set once the client may have run the SQL command PREPARE, which can take any free name without Fencepost seeing
 	// it.
 	MayHaveSQLPrepared bool
@@ -94,6 +96,7 @@ func (l *Lease) SessionModeStatements() *SessionModeStatements {
 	if l.sessionStatements == nil {
 		unnamed := map[string]SessionModeStatement{"": {mayExist: true}}
 		l.sessionStatements = &SessionModeStatements{server: l.Server, ifAllSucceed: unnamed, ifUnansweredFail: map[string]SessionModeStatement{}}
+		l.sessionStatements.keepsAllTexts = l.LacksLoginSettings()
 	}
 	return l.sessionStatements
 }
@@ -187,6 +190,9 @@ func (s *SessionModeStatements) noteParse(m request.Message, facts sqltext.Facts
 
 func (s *SessionModeStatements) keepsText(parse request.Parse, facts sqltext.Facts) bool {
 	isNamed, isShort := len(parse.Name) > 0, len(parse.Text) <= maxSessionModeTextBytes
+	if s.keepsAllTexts && isNamed {
+		return len(parse.Text) <= sqltext.MaxAnalyzedBytes
+	}
 	if !MaySignalServerProcess(facts) || len(parse.Text) > maxResponderTextBytes {
 		return isNamed && isShort
 	}

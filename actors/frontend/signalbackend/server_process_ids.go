@@ -60,7 +60,7 @@ func (a *ambiguityCheck) CheckMessage(r *relay.ChunkForwarder, m request.Message
 	case !p.isAnswered:
 		r.IsStopped = true
 	case p.refusal != nil:
-		return refuseCall(r, m, p.refusal)
+		return r.Refuse(m, p.refusal)
 	}
 	return nil
 }

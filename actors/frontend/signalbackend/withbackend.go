@@ -203,18 +203,7 @@ func (l *leaseFeature) forwardOrFailCall(r *relay.ChunkForwarder, m request.Mess
 		l.prependEmptySelect(r, m)
 		return nil // Another feature may still make the message wait, so BeforeSend takes the next step.
 	}
-	return refuseCall(r, m, e)
-}
-
-// refuseCall makes a message fail with e. If that is not possible, it returns e, which ends the session.
-func refuseCall(r *relay.ChunkForwarder, m request.Message, e *pgerr.Error) *pgerr.Error {
-	if m.Type != wire.MsgQuery {
-		return r.RefuseBind(m, e)
-	}
-	if !r.RefuseQuery(m, e) {
-		return e
-	}
-	return nil
+	return r.Refuse(m, e)
 }
 
 // prependEmptySelect puts an empty SELECT in front of a call in a Query. Since PostgreSQL 18, the Execute of the permission query begins an

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgproto3"
+
 	. "fencepost/test/e2e"
 )
 
@@ -31,7 +33,6 @@ func TestSessionInACrowdedPoolGetsNotificationsLikeADirectOne(t *testing.T) {
 	l.SQL("CREATE FUNCTION listens() RETURNS void LANGUAGE plpgsql AS 'BEGIN LISTEN by_code; END'")
 	c := loginToCrowdedPool(t, l)
 	c.Does(t, "LISTEN by_text", "SELECT listens()")
-	// SET makes Fencepost query the session while notifications arrive.
 	for i, sql := range []string{"NOTIFY by_text", "NOTIFY by_code", "SET work_mem = '5MB'; NOTIFY by_text", "NOTIFY by_code"} {
 		got, err := c.Exchange(1, Query(sql+", 'n"+strconv.Itoa(i)+"'"))
 		Must(t, err)
@@ -64,5 +65,58 @@ func TestSessionInACrowdedPoolEndsWithItsServerConnection(t *testing.T) {
 	l.Terminate()
 	if pid, err := c.Query("SELECT pg_backend_pid()"); err == nil {
 		t.Errorf("the session has moved to process %s", pid)
+	}
+}
+
+func TestSessionInACrowdedPoolHasItsOwnPreparedStatements(t *testing.T) {
+	t.Parallel()
+	l := NewLab(t, "", "default_pool_size = 4")
+	direct, through := MustLogin(t, l.Direct()), loginToCrowdedPool(t, l)
+	for _, request := range [][]pgproto3.FrontendMessage{
+		{Query("SET DateStyle = 'ISO, MDY'")},
+		Script(Parse("day", "SELECT '01/02/2020'::date"), RunNamed("day"), Sync),
+		{Query("SET DateStyle = 'ISO, DMY'")},
+		Script(RunNamed("day"), Sync),
+		{Query("EXECUTE day; EXECUTE day")},
+		{Query("SELECT name, statement, generic_plans FROM pg_prepared_statements")},
+		{Query("DO $$BEGIN EXECUTE 'DEALLOCATE ALL'; END$$")},
+		Script(Parse("day", "SELECT 2"), RunNamed("day"), Sync),
+	} {
+		answersAlike(t, direct, through, request...)
+	}
+}
+
+func TestSessionInACrowdedPoolIsRefusedAReset(t *testing.T) {
+	t.Parallel()
+	l := NewLab(t, "", "default_pool_size = 4", `catalog_interval = "1s"`)
+	l.SQL(functionThatRuns("path()", "RESET search_path"), functionThatRuns("later()", "NULL"))
+	c := loginToCrowdedPool(t, l)
+	l.KnowsCatalog(c)
+	path, err := c.Query("SHOW search_path")
+	Must(t, err)
+
+	const block = "DO $$BEGIN RESET search_path; END$$"
+	isRefused(t, c, "Z[I]", Query("SELECT path()"))
+	isRefused(t, c, "Z[I]", Query(strings.Repeat(" ", 200_000)+block))
+	isRefused(t, c, "Z[I]", Script(Run("SELECT path()"), Sync)...)
+	isRefused(t, c, "Z[I]", Script(Parse("named", "SELECT path()"), RunNamed("named"), Sync)...)
+	c.Does(t, "BEGIN")
+	isRefused(t, c, "Z[E]", Query(block))
+	c.Does(t, "ROLLBACK")
+
+	// The function gets its reset after the statement was prepared.
+	c.Says(t, "1 Z[I]", Parse("early", "SELECT later() WHERE false"+strings.Repeat(" ", 1000)), Sync)
+	l.SQL(strings.Replace(functionThatRuns("later()", "RESET search_path"), "CREATE", "CREATE OR REPLACE", 1))
+	Await(t, "the prepared statement is refused", func() bool {
+		got, err := c.Exchange(1, Script(RunNamed("early"), Sync)...)
+		Must(t, err)
+		return strings.Contains(got, "55000")
+	})
+	c.Asks(t, "SELECT 1"+strings.Repeat(" ", 1_000_000), "1")
+	c.Asks(t, "SHOW search_path", path)
+
+	// The session may end, and then the exchange reports an error besides the answer.
+	if got, _ := c.Exchange(1, Query(tooLongToRead(block))); !strings.Contains(got, "55000") {
+		t.Errorf("a long query: got %s, want 55000", got)
 	}
 }
