@@ -6,6 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"fencepost/actors/frontend/client"
 	"fencepost/internal/conversation"
 	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
@@ -16,7 +17,7 @@ import (
 type statementsRig struct{ *SessionModeStatements }
 
 func newStatementsRig() statementsRig {
-	var l Lease
+	l := Lease{Session: new(client.SessionState)}
 	l.Server = new(conversation.Conversation)
 	l.Server.Reset()
 	return statementsRig{l.SessionModeStatements()}
