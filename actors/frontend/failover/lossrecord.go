@@ -126,6 +126,7 @@ func (l *connectionLoss) recordFailure(reason replay.Reason, detail string) *pge
 		why += " Its outcome could not be resolved: " + commitoutcome.ReasonNoXID + "."
 	}
 	e := l.outcome.Tell(why)
+	endsSession := l.postponedDecision != nil && l.postponedDecision.Action == replay.End
 	switch {
 	case l.commit != nil:
 		detail = cmp.Or(detail, l.whyUnresolved, "the wait for the outcome was interrupted")
@@ -137,13 +138,14 @@ func (l *connectionLoss) recordFailure(reason replay.Reason, detail string) *pge
 		e = pgerr.ConflictWithRecovery()
 	case reason == replay.Differs:
 		e = pgerr.ReplayDiffers(why)
-	case reason == replay.Cancelled && l.outcome == replay.NoEffect: // otherwise 57014 would deny a write that may have happened
+	case reason == replay.Cancelled && l.outcome == replay.NoEffect && !endsSession:
+		// In the other cases, 57014 would deny a write that may have happened, or hide why the session ends.
 		e = pgerr.Canceled()
 	}
 	if l.hasCrashedServer() {
 		e = pgerr.AfterCrash(e)
 	}
-	if l.postponedDecision != nil && l.postponedDecision.Action == replay.End {
+	if endsSession {
 		e = e.Fatal()
 	}
 	e.Origin = l.origin

@@ -176,3 +176,24 @@ func TestLostBuiltinsFailSoonWithoutFailover(t *testing.T) {
 	Must(t, g.Nodes[0].Kill())
 	Should(t, c.Expect("E[08007] EOF"))
 }
+
+// The session ends because it has lost its connection, and the cancel must not hide that.
+func TestCancelWhileTheBuiltinsOfALostSessionAreChecked(t *testing.T) {
+	t.Parallel()
+	l := NewLab(t, "", `catalog_interval = "1h"`)
+	c := MustLogin(t, l.Session())
+	l.KnowsCatalog(c)
+	Must(t, c.Send(Query("SELECT pg_sleep(600)")))
+	l.Eventually(1, "wait_event = 'PgSleep'")
+
+	// The pause keeps the check of the function's name waiting for a connection.
+	Must(t, l.Console().Send(Query("PAUSE session")))
+	Await(t, "the pause", func() bool {
+		return slices.ContainsFunc(l.Rows("SHOW DATABASES"), func(r product.Row) bool { return r["paused"] == "1" })
+	})
+	l.Terminate()
+	l.Waiting(1)
+	Must(t, c.Cancel(l.Pooler.Addr))
+	Should(t, c.Expect("E[08006] EOF"))
+	l.Command("RESUME session")
+}
