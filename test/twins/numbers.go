@@ -80,13 +80,19 @@ func (r *replay) numbersAreLost(i int, c *client) bool {
 // connection of the pool, unless the first has called nextval(): then the second is in time for lastval_wait.
 func (r *replay) numbersAreLostWithinStep(at place, c *client) bool {
 	followsTransaction := at.message > 0 && !c.holds()
-	if !followsTransaction || !r.readsNumbers() || !r.hasSeveralConnections() {
+	if !followsTransaction || !r.readsNumbers() || !r.hasChoiceOfConnections(r.Steps[at.step].Client) {
 		return false
 	}
 	hasCalledNextval := slices.ContainsFunc(r.history, func(ran ranText) bool {
 		return ran.step == at.step && (strings.Contains(ran.sql, "nextval(") || strings.Contains(ran.sql, "INTO common.invoice"))
 	})
 	return !hasCalledNextval && r.happens(event{kind: lostNumbers, step: at.step, message: at.message}, false)
+}
+
+// hasChoiceOfConnections reports whether a client's transactions can run on different server connections. Even a pool of one replaces its
+// connection when a client begins or ceases to need one that has logged in with its startup settings.
+func (r *record) hasChoiceOfConnections(who int) bool {
+	return r.hasSeveralConnections() || who != outside && r.Logins[who] != plainLogin
 }
 
 // readsNumbers reports whether the script has the subject lastNumbers.
@@ -103,7 +109,7 @@ func (r *record) mayChangeConnection(i int) bool {
 	if who == outside || previous < 0 {
 		return false
 	}
-	if r.hasSeveralConnections() || r.hasStandby || r.resetsAlways {
+	if r.hasChoiceOfConnections(who) || r.hasStandby || r.resetsAlways {
 		return true
 	}
 	if r.Steps[previous].Contested { // its rivals have had the connection since
