@@ -64,6 +64,8 @@ var resetInFunction = subject{
 	statements: []statement{callReset, readWorkMem},
 	settings:   []setting{{"work_mem", []string{"'1MB'", "'7MB'"}}},
 	moves:      []move{inTurn(6, callReset, readWorkMem), inOneBatch(4, callReset, readWorkMem)},
+
+	needsLoginSettings: true,
 }
 
 var (

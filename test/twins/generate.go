@@ -86,6 +86,9 @@ func (g *generator) adopt(s *subject) {
 		g.script.Fresh = true
 		g.script.NewServerConnections = true
 	}
+	if s.needsLoginSettings {
+		g.script.NewProcess = true
+	}
 	if s.showsDDL {
 		g.showsAllDDL = true
 	}
@@ -492,7 +495,7 @@ func (g *generator) migrate(c *guess) {
 	texts := pick(g, g.changes)
 	switch g.IntN(6) {
 	case 0:
-		texts = []string{"DO $do$BEGIN EXECUTE $x$" + strings.Join(texts, "$x$; EXECUTE $x$") + "$x$; END$do$"}
+		texts = []string{dynamicBlock + strings.Join(texts, "$x$; EXECUTE $x$") + "$x$; END$do$"}
 	case 1:
 		if !g.showsAllDDL {
 			texts = []string{"SELECT public.migrate($x$" + strings.Join(texts, "$x$), public.migrate($x$") + "$x$)"}

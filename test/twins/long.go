@@ -147,6 +147,9 @@ func countsAsReset(sql string) bool {
 	return strings.HasPrefix(sql, "RESET") || strings.HasSuffix(sql, "DEFAULT") || strings.Contains(sql, "role = none")
 }
 
+// dynamicBlock begins a DO block with dynamic SQL, which pins its client if it is longer than analysedBytes (docs/limits.md).
+const dynamicBlock = "DO $do$BEGIN EXECUTE $x$"
+
 // pad makes some messages of a complete script long without changing what they mean, so that length meets all that scripts do.
 func (g *generator) pad() {
 	for _, step := range g.script.Steps {
@@ -159,7 +162,8 @@ func (g *generator) pad() {
 			}
 			bytes := g.length()
 			deallocates := m.Kind == query && m.Name != ""
-			needsAnalysis := m.Effect&sets != 0 || deallocates || strings.Contains(m.SQL, readPrepared.sql)
+			wouldPin := m.Effect&sets != 0 || strings.Contains(m.SQL, dynamicBlock)
+			needsAnalysis := wouldPin || deallocates || strings.Contains(m.SQL, readPrepared.sql)
 			if !needsAnalysis || bytes <= analysedBytes-kiB {
 				step.Messages[i].Padding, step.Messages[i].PadsFront = bytes, g.oneIn(2)
 			}

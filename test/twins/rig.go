@@ -179,7 +179,7 @@ func (r *Rig) level(ctx context.Context, s Script) (err error) {
 	size := s.Pool
 	process := s.Process
 	process.WithoutCatalog = s.WithoutCatalog || slices.Contains(r.alwaysEnabled, withoutCatalog)
-	if r.spoiled || process != r.process {
+	if r.spoiled || s.NewProcess || process != r.process {
 		try.To(r.restart(ctx, process))
 	}
 	try.To(r.enable(ctx, s.Enabled))

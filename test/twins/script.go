@@ -21,6 +21,8 @@ type Script struct {
 	Seed uint64
 	// NewServerConnections makes the pool begin with server processes that no earlier script has used.
 	NewServerConnections bool
+	// NewProcess restarts Fencepost first, so that earlier scripts have taken none of the pool's places for login settings.
+	NewProcess bool
 }
 
 // Step is one write of one client, and the wait for its answers. A client logs in at its first step.

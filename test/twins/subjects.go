@@ -18,6 +18,8 @@ type subject struct {
 	logins []int
 	// needsNewSessions is set if the answers depend on what DISCARD ALL leaves in a server process.
 	needsNewSessions bool
+	// needsLoginSettings is set if the clients must get server connections that have logged in with their startup settings.
+	needsLoginSettings bool
 	// showsDDL keeps all DDL of the script from going past Fencepost.
 	showsDDL bool
 }
