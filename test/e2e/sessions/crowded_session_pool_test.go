@@ -78,7 +78,7 @@ func TestSessionInACrowdedPoolHasItsOwnPreparedStatements(t *testing.T) {
 		{Query("SET DateStyle = 'ISO, DMY'")},
 		Script(RunNamed("day"), Sync),
 		{Query("EXECUTE day; EXECUTE day")},
-		{Query("SELECT name, statement, generic_plans FROM pg_prepared_statements")},
+		{Query("SELECT name, statement, from_sql FROM pg_prepared_statements")},
 		{Query("DO $$BEGIN EXECUTE 'DEALLOCATE ALL'; END$$")},
 		Script(Parse("day", "SELECT 2"), RunNamed("day"), Sync),
 	} {
