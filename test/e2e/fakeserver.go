@@ -151,6 +151,8 @@ func (c *FakeConn) Serve(answer func(typ byte, body []byte) error) (err error) {
 // aboutCatalog is what an empty database answers to Fencepost's own queries; nil for any other.
 func aboutCatalog(sql string) (p []byte) {
 	switch {
+	case sql == "-- ping\x00": // pgconn.SyncConn sends this at the end of a login that was slow.
+		return append(wire.AppendEmptyQueryResponse(nil), Ready...)
 	case catalog.IsFetchQuery(sql):
 		for _, row := range catalog.EmptyDatabaseRows() {
 			p = try.Get((&pgproto3.DataRow{Values: row}).Encode(p))

@@ -111,9 +111,12 @@ func TestUnsetSettingsCostNoLoginPerRequest(t *testing.T) {
 		t.Errorf("clients that set it late have used %d processes", n)
 	}
 
-	// Some connections are replaced while the pool grows. Without the separation of the two kinds, each round would replace one.
+	// Without the separation of the two kinds, each round would replace a connection. That also happens while the pool grows, which takes
+	// longer on a busy machine, so the first thirty rounds do not count.
 	l = startActorLab(t, "", 4)
-	if n := countProcesses(l, []string{setActor, insertAudit}, []string{insertAudit}); n > 15 {
+	bothKinds := [][]string{{setActor, insertAudit}, {insertAudit}}
+	countProcesses(l, bothKinds...)
+	if n := countProcesses(l, bothKinds...); n > 15 {
 		t.Errorf("clients of both kinds have used %d processes", n)
 	}
 	Same(t, "the actors", l.Value("SELECT string_agg(DISTINCT actor, ',') FROM audit"), "alice,system")
