@@ -24,6 +24,8 @@ type sessionModeCode struct {
 	setter, setterWords string
 	// longText scans the last text that was too long to be analysed. It is nil if the connection has the client's login settings.
 	longText *sqltext.StreamingSetScanner
+	// prepared is empty if the connection has the client's login settings.
+	prepared preparedTexts
 }
 
 // mayRunDDL reports whether the code can change the catalog. Creating a temporary table does not.

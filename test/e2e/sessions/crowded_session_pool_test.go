@@ -120,3 +120,38 @@ func TestSessionInACrowdedPoolIsRefusedAReset(t *testing.T) {
 		t.Errorf("a long query: got %s, want 55000", got)
 	}
 }
+
+func TestSessionInACrowdedPoolIsRefusedAResetThatDDLAddsToAPreparedStatement(t *testing.T) {
+	t.Parallel()
+	const call = "SELECT later() WHERE false"
+	var many []pgproto3.FrontendMessage
+	for i := range 2100 {
+		many = append(many, Parse(fmt.Sprint("s", i), fmt.Sprint("SELECT ", i)))
+	}
+	for name, c := range map[string]struct{ prepare, run []pgproto3.FrontendMessage }{
+		"PREPARE and EXECUTE":   {Script(Query("PREPARE early AS " + call)), Script(Query("EXECUTE early"))},
+		"among other commands":  {Script(Query("SELECT 1; PREPARE early AS " + call)), Script(Query("SELECT 1; EXECUTE early"))},
+		"PREPARE and Bind":      {Script(Run("PREPARE early AS "+call), Sync), Script(RunNamed("early"), Sync)},
+		"Parse and EXECUTE":     {Script(Parse("early", call), Sync), Script(Run("EXECUTE early"), Sync)},
+		"the unnamed statement": {Script(Parse("", call), Sync), Script(RunNamed(""), Sync)},
+		"after 2100 statements": {Script(many, Parse("early", call), Sync), Script(RunNamed("early"), Sync)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			l := NewLab(t, "", "default_pool_size = 4", `catalog_interval = "1s"`)
+			l.SQL(functionThatRuns("path()", "RESET search_path"), functionThatRuns("later()", "NULL"))
+			direct, through := MustLogin(t, l.Direct()), loginToCrowdedPool(t, l)
+			l.KnowsCatalog(through)
+			answersAlike(t, direct, through, c.prepare...)
+			answersAlike(t, direct, through, c.run...)
+
+			l.SQL(strings.Replace(functionThatRuns("later()", "RESET search_path"), "CREATE", "CREATE OR REPLACE", 1))
+			Await(t, "the prepared statement is refused", func() bool {
+				got, err := through.Exchange(1, c.run...)
+				Must(t, err)
+				return strings.Contains(got, "55000")
+			})
+			answersAlike(t, direct, through, Script(Run("SELECT 1"), Sync)...)
+		})
+	}
+}
