@@ -32,6 +32,11 @@ func (b *Backend) CatalogNeed() catalogcache.Need {
 	return catalogcache.Need{Host: b.Host(), Since: b.Guard.CatalogNeededSince()}
 }
 
+// ClientNeedsCurrentCatalog is ClientState.NeedsCurrentCatalog for the present client, if there is one.
+func (b *Backend) ClientNeedsCurrentCatalog() bool {
+	return b.holding.client != nil && b.holding.client.NeedsCurrentCatalog()
+}
+
 // MayHaveUnnoticedHiddenState reports whether another client than the given one may have left hidden state through code that w has found
 // only after the connection was opened.
 func (b *Backend) MayHaveUnnoticedHiddenState(w *catalogcache.Watch, client uint64) bool {

@@ -39,6 +39,8 @@ type ClientState interface {
 	UnansweredRequest() []byte
 	// MayChangeCatalog reports whether the open transaction may have run DDL. AnswerSummary.Committed is then reliable.
 	MayChangeCatalog() bool
+	// NeedsCurrentCatalog reports whether the catalog must stay current while the client is idle.
+	NeedsCurrentCatalog() bool
 	// InReadOnlyReplay reports whether Fencepost itself opened the current READ ONLY transaction, to repeat a read. A refused write then
 	// says nothing about the server's role.
 	InReadOnlyReplay() bool

@@ -39,7 +39,7 @@ func (f *Frontend) advanceAfterAnswer() {
 	case len(l.Features) > 0 && f.tryRunFeatureQuery(relay.Feature.QueryWhenAllAnswered):
 	case l.InTransaction(): // the client keeps the connection
 	case f.Mode == shared.SessionMode:
-		if l.LacksLoginSettings() { // Only the catalog shows which of its statements must be refused.
+		if l.DDL.WasPublished || l.NeedsCurrentCatalog() {
 			f.requestCatalogIfDue()
 		}
 	default:

@@ -34,8 +34,8 @@ func (hp *hostPool) tickCatalog() {
 }
 
 // readCatalogAfterUse requests a read of the database's catalog for a connection that clients have used. It does so if the connection may
-// have run newer code, or if DDL ran during the last read, as in a long migration. It requests none after a failed read, because then only
-// clients trigger reads.
+// have run newer code, if DDL ran during the last read, as in a long migration, or if its client needs a current catalog. It requests none
+// after a failed read, because then only clients trigger reads.
 func (e *entry) readCatalogAfterUse() {
 	l, need := e.hp.lane, e.b.CatalogNeed()
 	w := l.spec.Catalog
@@ -47,7 +47,7 @@ func (e *entry) readCatalogAfterUse() {
 		return
 	}
 	mayHaveRunNewCode := w.CatalogFor(need) == nil && need.Since != 0 && e.b.Session.LastClient() != 0
-	if mayHaveRunNewCode || w.SawDDLDuringLastFetch() {
+	if mayHaveRunNewCode || w.SawDDLDuringLastFetch() || e.b.ClientNeedsCurrentCatalog() {
 		l.deps.ReadCatalog(CatalogReadRequest{Watch: w, Backend: e.b, Spec: l.spec, Lane: l.self, Loop: l.loop})
 	}
 }

@@ -19,6 +19,11 @@ func (l *Lease) LacksLoginSettings() bool {
 	return startup != client.NoSettings && l.Backend.Login().ClientSettings == client.NoSettings && l.LoginSettingsOf(startup) != client.NoSettings
 }
 
+// NeedsCurrentCatalog implements backend.ClientState. Only the catalog shows which statements must be refused, and no statement waits for it.
+func (l *Lease) NeedsCurrentCatalog() bool {
+	return l.Session.InSessionMode && l.LacksLoginSettings()
+}
+
 // refuseResetInSessionMode replaces the present message by an error if its code resets a startup setting. It may make the message wait for
 // more bytes. A returned error ends the session.
 func (r *ChunkForwarder) refuseResetInSessionMode(m request.Message) *pgerr.Error {

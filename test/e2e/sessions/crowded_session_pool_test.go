@@ -2,6 +2,7 @@ package sessions
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"fencepost/soak/rig/product"
 	. "fencepost/test/e2e"
 )
 
@@ -152,6 +154,26 @@ func TestSessionInACrowdedPoolIsRefusedAResetThatDDLAddsToAPreparedStatement(t *
 				return strings.Contains(got, "55000")
 			})
 			answersAlike(t, direct, through, Script(Run("SELECT 1"), Sync)...)
+		})
+	}
+}
+
+func TestIdleSessionInACrowdedPoolIsRefusedANewReset(t *testing.T) {
+	t.Parallel()
+	for name, runDDL := range map[string]func(l *Lab, ddl string){
+		"directly":        func(l *Lab, ddl string) { l.SQL(ddl) },
+		"in session mode": func(l *Lab, ddl string) { MustLogin(l.T, l.Session()).Does(l.T, ddl) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			l := NewLab(t, "", "default_pool_size = 4", `catalog_interval = "1s"`)
+			c := loginToCrowdedPool(t, l)
+			l.KnowsCatalog(c)
+			runDDL(l, functionThatRuns("path()", "RESET search_path"))
+			Await(t, "the catalog has the function while the client is idle", func() bool {
+				return slices.ContainsFunc(l.Rows("SHOW CATALOG"), func(row product.Row) bool { return strings.Contains(row["function"], "path") })
+			})
+			isRefused(t, c, "Z[I]", Query("SELECT path()"))
 		})
 	}
 }
