@@ -162,7 +162,8 @@ func (g *generator) pad() {
 			}
 			bytes := g.length()
 			deallocates := m.Kind == query && m.Name != ""
-			wouldPin := m.Effect&sets != 0 || strings.Contains(m.SQL, dynamicBlock)
+			beginsWithSemicolon := slices.Contains(emptyTexts, m.SQL) && strings.Contains(m.SQL, ";")
+			wouldPin := m.Effect&sets != 0 || strings.Contains(m.SQL, dynamicBlock) || beginsWithSemicolon
 			needsAnalysis := wouldPin || deallocates || strings.Contains(m.SQL, readPrepared.sql)
 			if !needsAnalysis || bytes <= analysedBytes-kiB {
 				step.Messages[i].Padding, step.Messages[i].PadsFront = bytes, g.oneIn(2)
