@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"errors"
 	"time"
 
 	"fencepost/internal/role"
@@ -51,6 +52,9 @@ type machine struct {
 	queriedAt time.Time // when the last probe was asked that brought an identity
 	lateTold  bool
 	again     bool // ProbeNow came after the last probe was sent
+
+	// sawShutdown says that the monitor has left a server that takes no new connections, and has not seen its port closed yet.
+	sawShutdown bool
 
 	borrowed  *failure // why the connection has a pool's login; nil: it has the monitor's own
 	lacksMark bool     // see State
@@ -153,6 +157,7 @@ func (m *machine) reconnect(now, before time.Time, why error) []effect {
 	if m.phase != idle && m.phase != asking || !m.dialedAt.Before(before) {
 		return nil
 	}
+	m.sawShutdown = errors.Is(why, errShutdown)
 	effects := []effect{hangUp{}, &Lost{Host: m.host, Kind: Local, Expected: true, Opened: m.upSince, At: now, Err: why}}
 	return append(m.enter(effects, Connecting, nil), m.dial(now)...)
 }
@@ -176,6 +181,7 @@ func (m *machine) ask(now time.Time) []effect {
 // connected: logged in. The first probe follows at once.
 func (m *machine) connected(now time.Time) []effect {
 	m.afterLoss, m.upSince, m.good = false, now, false
+	m.sawShutdown = false
 	return m.ask(now)
 }
 
@@ -183,6 +189,9 @@ func (m *machine) connected(now time.Time) []effect {
 func (m *machine) refused(now time.Time, f *failure) []effect {
 	first := m.afterLoss
 	m.afterLoss = false
+	if m.sawShutdown && (f.kind == Closed || f.kind == Reset) { // The monitor would have lost its connection by now.
+		first, m.sawShutdown = true, false
+	}
 	m.failures++
 	m.rest(now)
 	var told effect = &Failed{Host: m.host, Kind: f.kind, Code: f.code, Asked: m.dialedAt, At: now, Err: f.err}

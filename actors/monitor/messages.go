@@ -70,7 +70,8 @@ type (
 	// with 57P03.
 	Refused struct {
 		Host role.Host
-		// AfterLoss: this was the first attempt after a Lost that was not Expected.
+		// AfterLoss: this was the first attempt after a Lost that was not Expected, or the first to show that a shutdown which the monitor
+		// had seen is complete.
 		AfterLoss bool
 		Kind      Kind   // Closed, Reset or Starting
 		Code      string // 57P03 if Kind is Starting, else ""

@@ -67,6 +67,25 @@ func TestWithdrawnCopyBootsAgain(t *testing.T) {
 	waitsForPrimary(g, primary, copied)
 }
 
+// In a smart shutdown, the monitor closes its connection itself, and so never loses it.
+func TestSmartShutdownBesideAClone(t *testing.T) {
+	t.Parallel()
+	g := NewGroup(t, Front{Standbys: 1})
+	primary, clone := g.Nodes[0], g.Nodes[1]
+	Must(t, g.Cluster.CatchUp(t.Context()))
+	Must(t, clone.Stop(t.Context(), pgcluster.Fast))
+	Must(t, os.Remove(filepath.Join(clone.DataDir, "standby.signal")))
+	Must(t, clone.Start(t.Context()))
+	g.Logs("are writable on timeline 1")
+	acknowledge(g)
+
+	Must(t, primary.Stop(t.Context(), pgcluster.Smart))
+	holdsWrites(g, primary, clone)
+	Must(t, primary.Start(t.Context()))
+	g.Elects(primary, "healthy")
+	Same(t, "rows that clients see", rowsSeen(g), "200")
+}
+
 // A whole site boots, and a clone that Fencepost has never seen is up before the primary.
 func TestCloneIsUpFirst(t *testing.T) {
 	t.Parallel()
