@@ -35,7 +35,8 @@ func TestDriverPDO(t *testing.T) {
 		t.Skip("needs PHP: make test-drivers")
 	}
 	t.Parallel()
-	l := NewNumbersLab(t, 1, "default_pool_size = 4")
+	// Forty processes that start together can stall one of them for longer than the default wait.
+	l := NewNumbersLab(t, 1, "default_pool_size = 4", `lastval_wait = "10s"`)
 	l.Each(40, func(who int) error {
 		if out, err := l.Transaction().Command(t, nil, "php", "testdata/drivers/last_insert_id.php", strconv.Itoa(who)); err != nil || out != "ok\n" {
 			return fmt.Errorf("%s: %w", out, err)
